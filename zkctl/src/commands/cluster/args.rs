@@ -228,7 +228,8 @@ pub struct Reset {
 impl Ports {
     /// A voter on this host, with or without a client port for plain text.
     pub fn server(&self, host: &str, is_plain: bool) -> Result<Server> {
-        let (host, port) = (host.trim_matches(['[', ']']), self.client_port.to_string());
+        let host = host.trim_matches(['[', ']']);
+        let port = self.client_port.to_string();
         let client = match self.listen {
             _ if !is_plain => String::new(),
             Listen::All => port,
@@ -255,24 +256,30 @@ impl Ports {
             }
             list.servers.insert(id, server);
         }
-        let is_own = |(at, host): &(i64, &String)| id.map_or(host::is_here(host), |id| id == *at);
-        let how = match (1..).zip(hosts).filter(is_own).collect::<Vec<_>>()[..] {
+
+        let is_own =
+            |(host_id, host): &(i64, &String)| id.map_or(host::is_here(host), |id| id == *host_id);
+        let matches = match (1..).zip(hosts).filter(is_own).collect::<Vec<_>>()[..] {
             [(id, _)] => return Ok((list, id)),
             [] => "none",
             _ => "more than one",
         };
         let remedy = format!("give --id from 1 to {}", hosts.len());
-        Err(Failure::usage(format!("{how} of the hosts is this one; {remedy}")))
+        Err(Failure::usage(format!("{matches} of the hosts is this one; {remedy}")))
     }
 
     /// The options that differ from the defaults, for a command on another host.
     pub fn words(&self) -> Vec<String> {
-        let words = [
-            (self.client_port != CLIENT_PORT)
-                .then(|| format!("--client-port={}", self.client_port)),
-            (self.listen == Listen::Host).then(|| "--listen=host".to_owned()),
-            (self.ports != PORTS).then(|| format!("--ports={}", self.ports)),
-        ];
-        words.into_iter().flatten().collect()
+        let mut options = Vec::new();
+        if self.client_port != CLIENT_PORT {
+            options.push(format!("--client-port={}", self.client_port));
+        }
+        if self.listen == Listen::Host {
+            options.push("--listen=host".to_owned());
+        }
+        if self.ports != PORTS {
+            options.push(format!("--ports={}", self.ports));
+        }
+        options
     }
 }

@@ -23,7 +23,7 @@ use crate::output::printer::remark;
 use crate::session::context::Context;
 
 pub const RECONFIG: &str = "reconfigEnabled";
-const CLOSED: &str = "# zkctl cluster reset: until this server is a member again";
+const LOOPBACK_MARKER: &str = "# zkctl cluster reset: until this server is a member again";
 pub const LOOPBACK: &str = "127.0.0.1";
 
 /// What happens to the server's data.
@@ -53,18 +53,18 @@ pub fn tell(ctx: &Context<'_>, text: &str) {
 /// Has the operator type the host's name, unless `--yes` was given.
 pub fn confirm(yes: bool) -> Result<()> {
     let name = host::name();
-    match yes || host::answer(&format!("To go on, type this host's name ({name}):"))? == Some(name)
+    if yes || host::answer(&format!("To continue, type this host's name ({name}):"))? == Some(name)
     {
-        true => Ok(()),
-        false => Err(Failure::new(exit::UNCONFIRMED, "nothing was changed; to confirm, add --yes")),
+        return Ok(());
     }
+    Err(Failure::new(exit::UNCONFIRMED, "nothing was changed; to confirm, add --yes"))
 }
 
 pub fn shell(command: &str) -> Result<()> {
     host::must(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
 }
 
-fn without_list(local: &Local<'_>) -> Document {
+fn without_membership(local: &Local<'_>) -> Document {
     let mut settings = local.settings.clone();
     settings.remove(|key| is_server_list_key(key) || [zoo_cfg::DYNAMIC, "peerType"].contains(&key));
     if settings.value(names::DATA_DIR).is_none() {
@@ -80,7 +80,7 @@ fn without_list(local: &Local<'_>) -> Document {
     settings
 }
 
-fn add_list(settings: &mut Document, list: &Ensemble) {
+fn add_membership(settings: &mut Document, list: &Ensemble) {
     for (key, value) in list.to_string().lines().filter_map(|line| line.split_once('=')) {
         if is_server_list_key(key) {
             settings.set(key, &value.replace(";0.0.0.0:", ";"));
@@ -90,8 +90,9 @@ fn add_list(settings: &mut Document, list: &Ensemble) {
 
 /// A member's settings with the list in force, which an empty server knows only from its file. Its
 /// own line and the addresses of known members stay.
-pub fn with_list(local: &Local<'_>, in_force: &Ensemble) -> Document {
-    let (mut list, old) = (in_force.clone(), local.list.clone().unwrap_or_default());
+pub fn with_list(local: &Local<'_>, active: &Ensemble) -> Document {
+    let mut list = active.clone();
+    let old = local.list.clone().unwrap_or_default();
     for (id, server) in &mut list.servers {
         if let Some(known) = old.servers.get(id) {
             *server = Server { observer: server.observer, ..known.clone() };
@@ -102,23 +103,24 @@ pub fn with_list(local: &Local<'_>, in_force: &Ensemble) -> Document {
     if !is_listed || list.same_members(&old) || local.settings.is_on(RECONFIG) {
         return local.settings.clone();
     }
-    let mut settings = without_list(local);
+
+    let mut settings = without_membership(local);
     if list.voters().count() == 1 {
         settings.set(names::STANDALONE_ENABLED, "false");
     }
-    add_list(&mut settings, &list);
+    add_membership(&mut settings, &list);
     settings
 }
 
 impl Change {
     /// The server becomes the member `id` of a list. Its other settings stay.
     pub fn member(local: &Local<'_>, list: &Ensemble, id: i64, data: Data) -> Change {
-        let mut settings = without_list(local);
+        let mut settings = without_membership(local);
         settings.remove(|key| [names::CLIENT_PORT, names::CLIENT_PORT_ADDRESS].contains(&key));
-        if settings.has_comment(CLOSED)
+        if settings.has_comment(LOOPBACK_MARKER)
             && settings.value(names::SECURE_CLIENT_PORT_ADDRESS) == Some(LOOPBACK)
         {
-            settings.remove_comment(CLOSED);
+            settings.remove_comment(LOOPBACK_MARKER);
             settings.remove(|key| key == names::SECURE_CLIENT_PORT_ADDRESS);
         }
         for (key, value) in [("tickTime", "2000"), ("initLimit", "10"), ("syncLimit", "5")] {
@@ -126,26 +128,30 @@ impl Change {
                 settings.set(key, value);
             }
         }
-        add_list(&mut settings, list);
+        add_membership(&mut settings, list);
         Change { settings, id: Some(id), data }
     }
 
     /// The server becomes standalone, or stays so. A member keeps its client port, on `host` if given.
     pub fn standalone(local: &Local<'_>, host: Option<&str>, data: Data) -> Change {
-        let mut settings = without_list(local);
+        let mut settings = without_membership(local);
         settings.remove(|key| [RECONFIG, names::STANDALONE_ENABLED].contains(&key));
         let has_port = local.list.is_none() && settings.value(names::CLIENT_PORT).is_some();
         if !has_port && local.is_plain() {
-            let usual = HostPort { host: LOOPBACK.to_owned(), port: 2181 };
-            let place = local.plain_port().unwrap_or(usual);
-            let host = host.filter(|_| !is_loopback(&place.host));
-            settings.set(names::CLIENT_PORT, &place.port.to_string());
-            settings.set(names::CLIENT_PORT_ADDRESS, host.unwrap_or(&place.host));
+            let default_endpoint = HostPort { host: LOOPBACK.to_owned(), port: 2181 };
+            let endpoint = local.plain_port().unwrap_or(default_endpoint);
+            let host = if is_loopback(&endpoint.host) { None } else { host };
+            settings.set(names::CLIENT_PORT, &endpoint.port.to_string());
+            settings.set(names::CLIENT_PORT_ADDRESS, host.unwrap_or(&endpoint.host));
         }
+
         let is_open = local.secure_port().is_some()
             && local.settings.value(names::SECURE_CLIENT_PORT_ADDRESS).is_none();
-        if let Some(host) = host.filter(|_| local.list.is_some() && is_open) {
-            settings.add_comment(CLOSED);
+        if let Some(host) = host
+            && local.list.is_some()
+            && is_open
+        {
+            settings.add_comment(LOOPBACK_MARKER);
             settings.set(names::SECURE_CLIENT_PORT_ADDRESS, host);
         }
         Change { settings, id: None, data }
@@ -157,12 +163,12 @@ impl Change {
             (&self.data, self.id, zoo_cfg::my_id(&local.data))
             && id != other
         {
-            let what = format!(
+            let message = format!(
                 "{}: the data belongs to another member, {other} and not {id}; give --id {other}, \
                  or --set-aside",
                 local.data.join("myid").display()
             );
-            return Err(Failure::new(exit::FAILED, what));
+            return Err(Failure::new(exit::FAILED, message));
         }
         if local.args.dry_run {
             return Ok(());
@@ -172,31 +178,36 @@ impl Change {
                 "the server runs; stop it, or give --stop as well as --start",
             ));
         }
+
         // The trial is beside the settings, for their relative paths, and has a `myid` of its own.
-        let folder = host::parent(&local.args.conf);
-        host::folder(folder)?;
-        let trial = tempfile::NamedTempFile::new_in(folder).map_err(|e| of_file(folder, &e))?;
-        let data = tempfile::tempdir_in(folder).map_err(|error| of_file(folder, &error))?;
+        let conf_dir = host::parent(&local.args.conf);
+        host::folder(conf_dir)?;
+        let trial =
+            tempfile::NamedTempFile::new_in(conf_dir).map_err(|error| of_file(conf_dir, &error))?;
+        let data = tempfile::tempdir_in(conf_dir).map_err(|error| of_file(conf_dir, &error))?;
         let mut settings = self.settings.clone();
         settings.set(names::DATA_DIR, &data.path().to_string_lossy());
         host::write(&data.path().join("myid"), &self.id.unwrap_or(1).to_string())?;
-        std::fs::write(&trial, settings.bytes()).map_err(|error| of_file(folder, &error))?;
-        let verified =
-            host::run(Command::new(host::agent()?).arg("check-config").arg(trial.path()))?;
-        let why = verified.error.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
-        match verified.code {
-            0 => self.check_certificate(&verified.out),
-            _ => Err(Failure::new(exit::FAILED, format!("the server refuses the settings: {why}"))),
+        std::fs::write(&trial, settings.bytes()).map_err(|error| of_file(conf_dir, &error))?;
+
+        let output = host::run(Command::new(host::agent()?).arg("check-config").arg(trial.path()))?;
+        let reason = output.error.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
+        match output.code {
+            0 => self.check_certificate(&output.out),
+            _ => Err(Failure::new(
+                exit::FAILED,
+                format!("the server refuses the settings: {reason}"),
+            )),
         }
     }
 
     /// Fails if `check-config` warns that the members would refuse this server's certificate.
     fn check_certificate(&self, report: &str) -> Result<()> {
-        let is_warned = |it: &str| it.eq_ignore_ascii_case("warn");
+        let is_warn_only = |value: &str| value.eq_ignore_ascii_case("warn");
         let is_checked = self.settings.is_on("sslQuorum")
-            && !self.settings.value(names::QUORUM_MEMBERS).is_some_and(is_warned);
+            && !self.settings.value(names::QUORUM_MEMBERS).is_some_and(is_warn_only);
         match certificate_refusal(report) {
-            Some(what) if is_checked => Err(Failure::new(exit::NO, what)),
+            Some(message) if is_checked => Err(Failure::new(exit::NO, message)),
             _ => Ok(()),
         }
     }
@@ -208,11 +219,10 @@ impl Change {
             if self.data != Data::Keep {
                 tell(ctx, &format!("the data in {} would be set aside", local.data.display()));
             }
-            return ctx
-                .printer
-                .text(&String::from_utf8_lossy(&self.settings.bytes()))
-                .map(|()| None);
+            ctx.printer.text(&String::from_utf8_lossy(&self.settings.bytes()))?;
+            return Ok(None);
         }
+
         let conf = &local.args.conf;
         let is_packaged = conf.parent() == Path::new(zoo_cfg::PACKAGED).parent();
         if !local.data.exists() {
@@ -221,6 +231,7 @@ impl Change {
                 host::give_to_server(&[&local.data])?;
             }
         }
+
         self.change_data(ctx, local)?;
         self.write_id(&local.data.join("myid"))?;
         if self.settings != local.settings {
@@ -232,12 +243,14 @@ impl Change {
         if is_packaged && self.settings.is_on(RECONFIG) {
             host::give_to_server(&[host::parent(conf), conf])?;
         }
+
         start(ctx, &local.args.start)?;
         let next = Local::read(ctx, local.args)?;
-        if let Some(place) = next.plain_port().filter(|_| next.list.is_some())
-            && local.plain_port().as_ref() != Some(&place)
+        if next.list.is_some()
+            && let Some(endpoint) = next.plain_port()
+            && local.plain_port().as_ref() != Some(&endpoint)
         {
-            warn_of_port(ctx, &place);
+            warn_about_open_port(ctx, &endpoint);
         }
         if let (Some(HostPort { port, .. }), None) = (local.plain_port(), next.plain_port()) {
             tell(ctx, &format!("port {port} is closed, because the members have no plain port"));
@@ -246,17 +259,21 @@ impl Change {
     }
 
     fn change_data(&self, ctx: &Context<'_>, local: &Local<'_>) -> Result<()> {
-        let (tool, options, kept) = match &self.data {
+        let (tool, options, summary) = match &self.data {
             Data::Keep => return Ok(()),
             Data::SetAside => ("set-aside", &[][..], "the old data is set aside"),
             Data::Recover(options) => {
                 ("recover", &options[..], "recovered; the files as they were before are kept")
             }
         };
-        stop_command(local).map_or(Ok(()), shell)?;
-        let out = local.tool(tool, options).map_err(|it| it.within("after the stop"))?;
-        if let Some(folder) = aside_directory(&out) {
-            tell(ctx, &format!("{kept} in {folder}"));
+        if let Some(command) = stop_command(local) {
+            shell(command)?;
+        }
+        let out = local
+            .tool(tool, options)
+            .map_err(|failure| failure.within("after stopping the server"))?;
+        if let Some(directory) = aside_directory(&out) {
+            tell(ctx, &format!("{summary} in {directory}"));
         }
         Ok(())
     }
@@ -279,21 +296,25 @@ fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
     if command != START {
         return shell(command);
     }
-    let out =
-        |program, words: &[&str]| host::run(Command::new(program).args(words)).map(|it| it.out);
+    let stdout_of = |program, args: &[&str]| {
+        host::run(Command::new(program).args(args)).map(|output| output.out)
+    };
     let since =
         format!("--since=@{}", std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
     shell(command).map_err(|failure| {
-        let words = ["_SYSTEMD_UNIT=zk-agent.service", &since, "-q", "-p3", "-n1", "-ocat"];
-        match out("journalctl", &words).unwrap_or_default().trim() {
+        let args = ["_SYSTEMD_UNIT=zk-agent.service", &since, "-q", "-p3", "-n1", "-ocat"];
+        match stdout_of("journalctl", &args).unwrap_or_default().trim() {
             "" => failure,
-            why => {
-                let what = format!("the server does not start: {why}. The same command continues");
-                Failure::new(exit::FAILED, what)
+            reason => {
+                let message =
+                    format!("the server does not start: {reason}. The same command continues");
+                Failure::new(exit::FAILED, message)
             }
         }
     })?;
-    if out("systemctl", &["is-enabled", "zk-agent"]).is_ok_and(|it| it.trim() == "disabled") {
+    if stdout_of("systemctl", &["is-enabled", "zk-agent"])
+        .is_ok_and(|output| output.trim() == "disabled")
+    {
         tell(ctx, "the service would not start at boot; run: systemctl enable zk-agent");
     }
     Ok(())
@@ -304,14 +325,15 @@ fn stop_command<'a>(local: &Local<'a>) -> Option<&'a str> {
     local.args.stop.as_deref().or((local.args.start == START).then_some(STOP))
 }
 
-fn warn_of_port(ctx: &Context<'_>, HostPort { host, port }: &HostPort) {
-    let (networks, less) = match is_wildcard(host) {
-        true => ("every network of this host", "--listen host, "),
-        false => ("the members' network", ""),
+fn warn_about_open_port(ctx: &Context<'_>, HostPort { host, port }: &HostPort) {
+    let (networks, listen_hint) = if is_wildcard(host) {
+        ("every network of this host", "--listen host, ")
+    } else {
+        ("the members' network", "")
     };
     let text = format!(
         "port {port} is open to {networks}, and any client that is let in can change znodes with \
-         the default ACL; restrict it with {less}a firewall, or logins"
+         the default ACL; restrict it with {listen_hint}a firewall, or logins"
     );
     tell(ctx, &text);
 }

@@ -23,40 +23,44 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     let list = match local.in_force() {
         // A server that is down has only its file, which may lack the members that joined later.
         Some(own) if ctx.target.servers != SERVERS && local.running().is_none() => {
-            let has_it = |list: &Ensemble| overlap(&own, None, list);
-            configuration(ctx).ok().flatten().filter(has_it).or(Some(own))
+            let is_same_ensemble = |list: &Ensemble| overlap(&own, None, list);
+            configuration(ctx).ok().flatten().filter(is_same_ensemble).or(Some(own))
         }
         own => own,
     };
     let (Some(list), Some(id)) = (list, local.id) else {
-        let what = "by its settings this host is no member; to add it run zkctl -s MEMBER cluster join, \
-                    to take a dead member's place give its id and -s, and to restore a backup see \
-                    zkctl cluster recover";
-        return Err(Failure::new(exit::NO, what));
+        let message = "by its settings this host is no member; to add it run zkctl -s MEMBER \
+                       cluster join, to take a dead member's place give its id and -s, and to \
+                       restore a backup see zkctl cluster recover";
+        return Err(Failure::new(exit::NO, message));
     };
     if !list.servers.contains_key(&id) && local.checks_names() {
-        let what = format!(
+        let message = format!(
             "server {id} was removed, and the members accept only hosts of their list; to return, \
              run zkctl -s MEMBER cluster join --set-aside"
         );
-        return Err(Failure::new(exit::NO, what));
+        return Err(Failure::new(exit::NO, message));
     }
+
     let mut seen = states(&local.survey(ctx, &list)?, &list, local.report().as_ref());
     let own_mode = seen.iter().find(|seen| seen.id == id).and_then(|seen| seen.status.mode());
-    let may_vote = own_mode.is_some() || local.running().is_some_and(|it| it.serves);
+    let may_vote = own_mode.is_some() || local.running().is_some_and(|state| state.serves);
     seen.retain(|seen| seen.id != id);
     // This host's list may be old. A leader that serves without this server has a quorum.
     let has_leader = seen.iter().any(|seen| seen.status.is_leader());
     if !list.is_quorum(&serving(&seen)) && (may_vote || !has_leader || local.socket.is_none()) {
-        let faults =
-            seen.iter().filter_map(|it| Some(format!("; {} {}", it.id, it.status.fault()?)));
-        let what = format!(
+        let faults = seen
+            .iter()
+            .filter_map(|member| Some(format!("; {} {}", member.id, member.status.fault()?)));
+        let message = format!(
             "the others are no quorum that serves, so this host's data may be needed{}. Start \
-             them, check the network, or name one with -s. If they are lost, see zkctl cluster recover",
+             them, check the network, or name one with -s. If they are lost, see zkctl cluster \
+             recover",
             faults.collect::<String>()
         );
-        return Err(Failure::new(exit::NO, what));
+        return Err(Failure::new(exit::NO, message));
     }
+
     let change = Change { settings: with_list(&local, &list), id: Some(id), data: Data::SetAside };
     change.check(&local)?;
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
@@ -71,6 +75,7 @@ pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
     // Clients of the ensemble must not find an empty server at a member's address.
     let change = Change::standalone(&local, Some(LOOPBACK), Data::SetAside);
     change.check(&local)?;
+
     remark(&format!("the server starts empty; its data in {} is set aside", local.data.display()));
     if let (Some(list), Some(id)) = (local.in_force(), local.id)
         && list.servers.contains_key(&id)
@@ -81,6 +86,7 @@ pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
         ));
     }
     confirm(args.yes || args.local.dry_run)?;
+
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     local.must_serve(ctx)?;
     tell(ctx, "the server is empty and standalone");

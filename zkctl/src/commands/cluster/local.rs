@@ -29,7 +29,7 @@ use crate::session::context::Context;
 use crate::session::four_letter::ask_plain;
 
 /// Time limit for one answer.
-const ANSWER: Duration = Duration::from_secs(3);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// This host's server.
 pub struct Local<'a> {
@@ -78,17 +78,17 @@ pub struct Stored {
 
 impl Stored {
     /// From the JSON of `zk-agent recover`.
-    fn of(said: &Value) -> Option<Stored> {
-        let members = said["members"].as_str().map(zoo_cfg::parse_members);
+    fn of(json: &Value) -> Option<Stored> {
+        let members = json["members"].as_str().map(zoo_cfg::parse_members);
         Some(Stored {
-            zxid: Zxid::from_hex(said["zxid"].as_str()?)?,
-            time_ms: said["time_ms"].as_i64()?,
-            znodes: said["found_znodes"].as_i64()?,
-            kept_znodes: said["znodes"].as_i64()?,
-            warning: said["warning"].as_str().map(str::to_owned),
-            epoch: said["epoch"].as_i64()?,
+            zxid: Zxid::from_hex(json["zxid"].as_str()?)?,
+            time_ms: json["time_ms"].as_i64()?,
+            znodes: json["found_znodes"].as_i64()?,
+            kept_znodes: json["znodes"].as_i64()?,
+            warning: json["warning"].as_str().map(str::to_owned),
+            epoch: json["epoch"].as_i64()?,
             members: members.transpose().ok()?.flatten(),
-            ensemble: said["ensemble"].as_str().map(str::to_owned),
+            ensemble: json["ensemble"].as_str().map(str::to_owned),
         })
     }
 }
@@ -117,6 +117,7 @@ impl<'a> Local<'a> {
         } else {
             zoo_cfg::server_lines(&config)?
         };
+
         let data = data_dir(&config, args)?;
         // A job can correct a membership that the server refuses.
         let (list, id) = if membership::is_ensemble(config.values(), &lines).unwrap_or(true) {
@@ -136,7 +137,7 @@ impl<'a> Local<'a> {
 
     /// The port for clients with TLS.
     pub fn secure_port(&self) -> Option<u16> {
-        self.endpoints.secure.as_ref().map(|place| place.port)
+        self.endpoints.secure.as_ref().map(|endpoint| endpoint.port)
     }
 
     /// False if clients must use TLS. No job opens a plain port then.
@@ -157,7 +158,7 @@ impl<'a> Local<'a> {
     /// The way to the other members of a list, which have the ports and the CA of this server.
     pub fn survey(&self, ctx: &Context<'_>, list: &Ensemble) -> Result<Survey> {
         let mut survey = Survey::new(ctx)?;
-        let mut port = self.plain_port().map(|place| place.port);
+        let mut port = self.plain_port().map(|endpoint| endpoint.port);
         if !self.is_plain() || ctx.target.tls.is_some() {
             port = self.secure_port().or(port);
             if ctx.target.tls.is_none()
@@ -189,9 +190,10 @@ impl<'a> Local<'a> {
         if let Some(Report { list, serves, trouble, .. }) = self.report() {
             return Some(Running { is_member: list.is_some(), serves, trouble });
         }
+
         let HostPort { host, port } = self.plain_port()?;
         let host = if is_wildcard(&host) { "localhost" } else { &host };
-        match Status::of(&ask_plain(&joined(host, &port.to_string()), "srvr", ANSWER)) {
+        match Status::of(&ask_plain(&joined(host, &port.to_string()), "srvr", REPLY_TIMEOUT)) {
             Status::Serves { mode, .. } => {
                 let is_member = mode != ServerMode::Standalone;
                 Some(Running { is_member, serves: true, trouble: None })
@@ -206,29 +208,32 @@ impl<'a> Local<'a> {
 
     /// Whether it serves in an ensemble.
     pub fn serves_as_member(&self) -> bool {
-        self.running().is_some_and(|it| it.is_member && it.serves)
+        self.running().is_some_and(|state| state.is_member && state.serves)
     }
 
     /// Waits until the server serves; returns false after `limit`. Fails if its data is refused.
     pub fn wait(&self, limit: Duration) -> Result<bool> {
         let mut last = None;
-        let has_ended = host::wait_for(limit, || {
-            last = self.running().filter(|it| it.is_member == self.list.is_some());
-            last.as_ref().is_some_and(|it| it.serves || it.trouble.is_some())
+        let has_settled = host::wait_for(limit, || {
+            last = self.running().filter(|state| state.is_member == self.list.is_some());
+            last.as_ref().is_some_and(|state| state.serves || state.trouble.is_some())
         });
-        match last.and_then(|it| it.trouble) {
+        match last.and_then(|state| state.trouble) {
             Some(trouble) => {
                 Err(Failure::new(exit::NO, format!("the server is unhealthy: {trouble}")))
             }
-            None => Ok(has_ended),
+            None => Ok(has_settled),
         }
     }
 
     /// Like [`Self::wait`], and fails after the command's time limit.
     pub fn must_serve(&self, ctx: &Context<'_>) -> Result<()> {
-        let what = "the server is started and does not serve yet; its log has the reason \
-                    (journalctl -u zk-agent). The same command continues";
-        self.wait(patience(ctx))?.then_some(()).ok_or_else(|| Failure::new(exit::TIMEOUT, what))
+        if self.wait(patience(ctx))? {
+            return Ok(());
+        }
+        let message = "the server has started but is not serving yet; check its log (journalctl \
+                       -u zk-agent), then run the same command again";
+        Err(Failure::new(exit::TIMEOUT, message))
     }
 
     /// Runs a command of `zk-agent` on the server's files, and returns its output.
@@ -241,11 +246,14 @@ impl<'a> Local<'a> {
         if self.settings.value(names::DATA_DIR).is_none() {
             command.arg(format!("-DdataDir={}", self.data.display()));
         }
-        let ran = host::run(&mut command)?;
-        let why = error_message(&ran.error);
-        match ran.code {
-            0 => Ok(ran.out),
-            code => Err(Failure::new(exit::FAILED, format!("{why} (zk-agent: exit code {code})"))),
+
+        let output = host::run(&mut command)?;
+        let reason = error_message(&output.error);
+        match output.code {
+            0 => Ok(output.out),
+            code => {
+                Err(Failure::new(exit::FAILED, format!("{reason} (zk-agent: exit code {code})")))
+            }
         }
     }
 
@@ -253,15 +261,15 @@ impl<'a> Local<'a> {
     pub fn stored(&self, options: &[OsString]) -> Result<Stored> {
         let out =
             self.tool("recover", &[options, &["--dry-run".into(), "--json".into()]].concat())?;
-        let said = serde_json::from_str(&out).unwrap_or_default();
-        let what = "zk-agent recover has an unknown output; install the version of this zkctl";
-        Stored::of(&said).ok_or_else(|| Failure::new(exit::FAILED, what))
+        let json = serde_json::from_str(&out).unwrap_or_default();
+        let message = "zk-agent recover has an unknown output; install the version of this zkctl";
+        Stored::of(&json).ok_or_else(|| Failure::new(exit::FAILED, message))
     }
 
     /// The server's own data. With `is_given_up`, data that cannot be read counts as none.
-    pub fn own_data(&self, is_given_up: bool) -> Result<Stored> {
+    pub fn own_data(&self, will_discard: bool) -> Result<Stored> {
         match self.stored(&[]) {
-            Err(_) if is_given_up || self.args.dry_run || !self.data.exists() => {
+            Err(_) if will_discard || self.args.dry_run || !self.data.exists() => {
                 Ok(Stored::default())
             }
             stored => stored.map_err(|failure| {
@@ -273,12 +281,13 @@ impl<'a> Local<'a> {
 
 fn data_dir(config: &ServerConfig, args: &LocalServer) -> Result<PathBuf> {
     let Some(data) = config.data_dir()? else {
-        return std::path::absolute(&args.data_dir).map_err(|e| host::of_file(&args.data_dir, &e));
+        return std::path::absolute(&args.data_dir)
+            .map_err(|error| host::of_file(&args.data_dir, &error));
     };
     if data.is_relative() && !data.is_dir() {
-        let what =
+        let message =
             format!("dataDir={} is not in this directory; write its absolute path", data.display());
-        return Err(Failure::new(exit::FAILED, what));
+        return Err(Failure::new(exit::FAILED, message));
     }
     Ok(data)
 }

@@ -42,7 +42,7 @@ pub fn run(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
 }
 
 fn dispatch(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
-    let (name, done) = match command {
+    let (name, result) = match command {
         ClusterCommand::Init(args) => ("init", init::init(ctx, args)),
         ClusterCommand::Join(args) => ("join", join::join(ctx, args, None)),
         ClusterCommand::Admit(args) => ("admit", orders::admit(ctx, args)),
@@ -55,10 +55,13 @@ fn dispatch(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
         ClusterCommand::Recover(args) => ("recover", recover::recover(ctx, args)),
         ClusterCommand::MoveLeader(args) => ("move-leader", orders::move_leader(ctx, args)),
         ClusterCommand::Reset(args) => ("reset", empty::reset(ctx, args)),
-        ClusterCommand::Status => return crate::commands::cluster::status::status(ctx),
+        ClusterCommand::Status => return status::status(ctx),
     };
-    done.map_err(|failure| match failure.what.is_empty() {
-        true => failure,
-        false => failure.within(format_args!("cluster {name}")),
+    result.map_err(|failure| {
+        if failure.what.is_empty() {
+            failure
+        } else {
+            failure.within(format_args!("cluster {name}"))
+        }
     })
 }

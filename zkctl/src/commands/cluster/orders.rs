@@ -31,12 +31,12 @@ fn socket_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
 }
 
 /// The socket of this host's member, its report, and the list in force.
-fn own_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
+fn local_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
     let Some((client, report)) = socket_report(ctx)? else {
-        let what = demo_server::socket_problem(ctx).unwrap_or_else(|| {
+        let message = demo_server::socket_problem(ctx).unwrap_or_else(|| {
             format!("no local socket of a server of this version answers; {AS_ROOT}")
         });
-        return Err(Failure::new(exit::NO_AUTH, what));
+        return Err(Failure::new(exit::NO_AUTH, message));
     };
     let list = report.list.clone().ok_or_else(|| standalone(ctx))?;
     Ok((client, report, list))
@@ -53,15 +53,15 @@ pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[Seen]) -> Result<i64
     let known = seen.iter().filter_map(|seen| Some(seen.info.as_ref()?.id_max));
     let id =
         given.unwrap_or_else(|| known.chain(list.servers.keys().copied()).max().unwrap_or(0) + 1);
-    match list.servers.contains_key(&id) {
-        true => Err(Failure::new(exit::EXISTS, format!("server {id} exists; choose another --id"))),
-        false => Ok(id),
+    if list.servers.contains_key(&id) {
+        return Err(Failure::new(exit::EXISTS, format!("server {id} exists; choose another --id")));
     }
+    Ok(id)
 }
 
 /// cluster admit
 pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
-    let (client, report, mut list) = own_member(ctx)?;
+    let (client, report, mut list) = local_member(ctx)?;
     let is_plain = list.servers.values().any(|server| server.client.is_some());
     let server = Server { observer: true, ..args.ports.server(&args.host, is_plain)? };
     let id = match id_in(&list, &server) {
@@ -73,6 +73,7 @@ pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
             id
         }
     };
+
     let host = &args.host;
     if (host.as_str(), 0).to_socket_addrs().is_err() {
         tell(
@@ -87,42 +88,48 @@ pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
 /// cluster remove
 pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     let id = args.id;
-    let mut own = socket_report(ctx)?;
-    let list = match &own {
+    let mut local = socket_report(ctx)?;
+    let list = match &local {
         Some((_, report)) => report.list.clone(),
         None => configuration(ctx)?,
     };
     let mut list = list.ok_or_else(|| standalone(ctx))?;
     // -s may name another member of the ensemble that this host's server is in.
-    own = own.or_else(|| {
+    local = local.or_else(|| {
         let client = Client::of_host(ctx)?;
         let report = client.report().ok()??;
         (report.list.as_ref() == Some(&list)).then_some((client, report))
     });
-    let seen = states(&survey(ctx, own.as_ref())?, &list, own.as_ref().map(|(_, report)| report));
-    let gone = list.servers.remove(&id).ok_or_else(|| {
-        let (failure, next) = (no_such_member(&list, id), "zkctl cluster save-list on each member");
+
+    let seen =
+        states(&survey(ctx, local.as_ref())?, &list, local.as_ref().map(|(_, report)| report));
+    let removed = list.servers.remove(&id).ok_or_else(|| {
+        let failure = no_such_member(&list, id);
+        let next = "zkctl cluster save-list on each member";
         Failure { what: format!("{failure}. If it was removed just now, run {next}"), ..failure }
     })?;
     list.groups.remove(&id);
     list.weights.remove(&id);
     if list.voters().next().is_none() {
-        let what = format!("server {id} is the only voter; to start over, run zkctl cluster reset");
-        return Err(Failure::new(exit::NO, what));
+        let message =
+            format!("server {id} is the only voter; to start over, run zkctl cluster reset");
+        return Err(Failure::new(exit::NO, message));
     }
+
     let mut serving = serving(&seen);
     serving.remove(&id);
     if !args.force && !list.is_quorum(&serving) {
-        let (others, count) =
-            (list.voters().count(), list.voters().filter(|id| serving.contains(id)).count());
-        let what = format!(
+        let others = list.voters().count();
+        let count = list.voters().filter(|id| serving.contains(id)).count();
+        let message = format!(
             "no quorum would remain: of {others} others only {count} serve; start more of \
              them. If a quorum is lost for good, see zkctl cluster recover"
         );
-        return Err(Failure::new(exit::NO, what));
+        return Err(Failure::new(exit::NO, message));
     }
-    let own = own.filter(|(_, report)| report.synced.is_some());
-    let text = match &own {
+
+    let local = local.filter(|(_, report)| report.synced.is_some());
+    let text = match &local {
         Some((client, _)) => {
             client.set_members(&list, patience(ctx))?.list.unwrap_or_default().to_string()
         }
@@ -133,15 +140,17 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
             _ => failure,
         })?,
     };
+
     ctx.printer.line(&text)?;
     ctx.printer.flush()?;
-    let host = &gone.addresses[0].host;
+    let host = &removed.addresses[0].host;
     let text = format!(
         "server {id} is removed. It may still serve clients, without a vote: on {host} run \
          systemctl disable --now zk-agent"
     );
     tell(ctx, &text);
-    let Some((client, report)) = own else { return Ok(()) };
+
+    let Some((client, report)) = local else { return Ok(()) };
     let service = SaveList { conf: zoo_cfg::PACKAGED.into(), reload: RELOAD.to_owned() };
     if client.is_of_service() && service.conf.exists() {
         if list.servers.contains_key(&report.id)
@@ -162,14 +171,18 @@ pub fn reconfig(
     config_id: i64,
 ) -> Result<String> {
     let leaving = leaving.map(|id| id.to_string());
-    let (joining, leaving) = (joining.map(Into::into), leaving.as_deref().map(Into::into));
-    let request = ReconfigRequest { joining, leaving, members: None, config_id };
+    let request = ReconfigRequest {
+        joining: joining.map(Into::into),
+        leaving: leaving.as_deref().map(Into::into),
+        members: None,
+        config_id,
+    };
     Ok(String::from_utf8_lossy(&ctx.conn()?.reconfig(&request)?.0).into_owned())
 }
 
 /// cluster move-leader
 pub fn move_leader(ctx: &mut Context<'_>, &MoveLeader { id }: &MoveLeader) -> Result<()> {
-    let (client, report, list) = own_member(ctx)?;
+    let (client, report, list) = local_member(ctx)?;
     if !list.servers.contains_key(&id) {
         return Err(no_such_member(&list, id));
     }

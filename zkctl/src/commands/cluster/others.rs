@@ -51,39 +51,42 @@ pub fn running(
     ctx: &Context<'_>,
     local: &Local<'_>,
     list: &Ensemble,
-    me: Option<i64>,
-    is_typed: bool,
+    local_id: Option<i64>,
+    is_from_command_line: bool,
 ) -> Result<Vec<Other>> {
     let survey = local.survey(ctx, list)?;
     let mut seen = survey.members(list);
-    seen.retain(|seen| Some(seen.id) != me);
+    seen.retain(|seen| Some(seen.id) != local_id);
     for member in &seen {
         let Status::Silent(NoAnswer::UnknownHost(host)) = &member.status else { continue };
-        let hint = if is_typed {
+        let hint = if is_from_command_line {
             "; if that is a typing error, repeat the command"
         } else {
             ", and counts as off"
         };
         tell(ctx, &format!("{host} has no address here{hint}"));
     }
-    let own = me.and_then(|id| list.servers.get(&id)).map(|server| survey.address_of(server));
-    let found = in_parallel(&seen, |seen| {
+
+    let own_address =
+        local_id.and_then(|id| list.servers.get(&id)).map(|server| survey.address_of(server));
+    let peers = in_parallel(&seen, |seen| {
         let server = &list.servers[&seen.id];
-        let (address, client) = (&server.addresses[0], survey.address_of(server));
-        let is_foreign = seen.address.is_none() && own.as_ref() != Some(&client);
+        let address = &server.addresses[0];
+        let client = survey.address_of(server);
+        let is_foreign = seen.address.is_none() && own_address.as_ref() != Some(&client);
         let other = Other {
             host: address.host.clone(),
             election: joined(&address.host, &address.election_port.to_string()),
             serves: seen.status.mode().is_some(),
             is_silent: seen.address.is_some() && matches!(seen.status, Status::Silent(_)),
             info: seen.info.clone(),
-            foreign: is_foreign.then(|| survey.ask(&client).info).flatten(),
+            foreign: if is_foreign { survey.ask(&client).info } else { None },
         };
         // Every member listens for votes.
         let answers = other.serves || other.info.is_some() || other.serves_alone();
         (answers || connect(&other.election, survey.limit()).is_ok()).then_some(other)
     });
-    Ok(found.into_iter().flatten().collect())
+    Ok(peers.into_iter().flatten().collect())
 }
 
 /// The id under which a list has the server with these addresses.
@@ -92,6 +95,6 @@ pub fn id_in(list: &Ensemble, server: &Server) -> Option<i64> {
 }
 
 /// Whether two lists share a server other than `me` of the first.
-pub fn overlap(own: &Ensemble, me: Option<i64>, other: &Ensemble) -> bool {
-    own.servers.iter().any(|(id, server)| Some(*id) != me && id_in(other, server).is_some())
+pub fn overlap(own: &Ensemble, local_id: Option<i64>, other: &Ensemble) -> bool {
+    own.servers.iter().any(|(id, server)| Some(*id) != local_id && id_in(other, server).is_some())
 }

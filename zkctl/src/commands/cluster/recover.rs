@@ -21,23 +21,30 @@ use crate::session::context::Context;
 /// cluster recover
 pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     let local = Local::read(ctx, &args.local)?;
-    let new =
-        (!args.hosts.is_empty()).then(|| args.ports.list(&args.hosts, args.id, local.is_plain()));
-    let new = new.transpose()?;
-    let piped =
-        (args.from.as_deref() == Some(Path::new("-"))).then(|| spool(&local)).transpose()?;
+    let new = if args.hosts.is_empty() {
+        None
+    } else {
+        Some(args.ports.list(&args.hosts, args.id, local.is_plain())?)
+    };
+    let reads_stdin = args.from.as_deref() == Some(Path::new("-"));
+    let piped = if reads_stdin { Some(spool_stdin(&local)?) } else { None };
     let from = piped.as_ref().map(NamedTempFile::path).or(args.from.as_deref());
-    let options: Vec<OsString> = from.map_or(Vec::new(), |it| vec!["--from".into(), it.into()]);
+    let options: Vec<OsString> = match from {
+        Some(path) => vec!["--from".into(), path.into()],
+        None => Vec::new(),
+    };
     let with_epoch =
         |epoch: i64| [&options[..], &["--epoch".into(), epoch.to_string().into()]].concat();
     let stored = local.stored(&args.epoch.map_or(options.clone(), with_epoch))?;
-    let known = check(ctx, args, &local, new.as_ref(), &stored)?;
-    let epoch = args.epoch.unwrap_or(known.max(stored.epoch) + EPOCH_LEAP);
-    if epoch <= known {
+
+    let peer_epoch_max = check_peers(ctx, args, &local, new.as_ref(), &stored)?;
+    let epoch = args.epoch.unwrap_or(peer_epoch_max.max(stored.epoch) + EPOCH_LEAP);
+    if epoch <= peer_epoch_max {
         return Err(Failure::usage(format!(
-            "--epoch {epoch}: a member has {known}; give a higher one"
+            "--epoch {epoch}: a member has {peer_epoch_max}; give a higher one"
         )));
     }
+
     let options = with_epoch(epoch);
     let mut change = match &new {
         Some((list, id)) => Change::member(&local, list, *id, Data::Recover(options)),
@@ -47,11 +54,14 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
         change.settings.set("standaloneEnabled", "false");
     }
     change.check(&local)?;
-    stored.warning.iter().for_each(|cause| remark(&format!("warning: {}", printable(cause))));
+
+    if let Some(warning) = &stored.warning {
+        remark(&format!("warning: {}", printable(warning)));
+    }
     let Stored { zxid, kept_znodes: znodes, time_ms, .. } = stored;
     remark(&format!(
-        "going on with {znodes} znodes of clients as of zxid {zxid}, {}: later writes are lost, and so are \
-         all sessions",
+        "going on with {znodes} znodes of clients as of zxid {zxid}, {}: later writes are lost, \
+         and so are all sessions",
         date(time_ms)
     ));
     if local.list.is_some() || new.is_some() {
@@ -63,8 +73,9 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     if !args.yes && !args.local.dry_run {
         confirm(false)?;
         // The question may have been open for long.
-        check(ctx, args, &local, new.as_ref(), &stored)?;
+        check_peers(ctx, args, &local, new.as_ref(), &stored)?;
     }
+
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     if args.hosts.len() < 2 {
         local.must_serve(ctx)?;
@@ -73,54 +84,60 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
         return Ok(());
     }
     let mut words = [args.hosts.clone(), args.ports.words()].concat();
-    words.extend(local.settings.is_on(RECONFIG).then(|| "--reconfig".to_owned()));
+    if local.settings.is_on(RECONFIG) {
+        words.push("--reconfig".to_owned());
+    }
     let next = format!("on each other host run: zkctl cluster init {}", words.join(" "));
     tell(ctx, &format!("the server is started in epoch {epoch}; {next}"));
     Ok(())
 }
 
 /// Saves standard input in a private file, because the backup is read twice.
-fn spool(local: &Local<'_>) -> Result<NamedTempFile> {
-    let folder = if local.data.is_dir() { local.data.clone() } else { std::env::temp_dir() };
-    let saved = NamedTempFile::new_in(&folder)
+fn spool_stdin(local: &Local<'_>) -> Result<NamedTempFile> {
+    let directory = if local.data.is_dir() { local.data.clone() } else { std::env::temp_dir() };
+    let saved = NamedTempFile::new_in(&directory)
         .and_then(|mut file| std::io::copy(&mut std::io::stdin(), &mut file).map(|_| file));
-    saved.map_err(|error| of_file(&folder, &error))
+    saved.map_err(|error| of_file(&directory, &error))
 }
 
 /// Asks the old and the new members, and returns the highest epoch that any has accepted.
-fn check(
+fn check_peers(
     ctx: &Context<'_>,
     args: &Recover,
     local: &Local<'_>,
     new: Option<&(Ensemble, i64)>,
     stored: &Stored,
 ) -> Result<i64> {
-    let refuse = |what: String| Err(Failure::new(exit::NO, what));
+    let refuse = |message: String| Err(Failure::new(exit::NO, message));
     let is_backup = args.from.is_some();
-    if !is_backup && local.running().is_some_and(|it| it.serves && it.trouble.is_none()) {
+    if !is_backup && local.running().is_some_and(|state| state.serves && state.trouble.is_none()) {
         return refuse(
             "this server serves, so it has a quorum; if the others have only just stopped, repeat \
              this after syncLimit. For a backup give --from"
                 .into(),
         );
     }
+
     // The file may lack members that have joined since it was written.
-    let last_in_force = local.id.and(stored.members.clone());
-    let own = [last_in_force, local.in_force(), local.list.clone()];
-    let own = own.into_iter().flatten().map(|it| (it, local.id, false));
-    let (mut asked, mut epoch) = (Vec::new(), 0);
-    for (mut list, me, is_typed) in own.chain(new.map(|(list, id)| (list.clone(), Some(*id), true)))
+    let last_active = local.id.and(stored.members.clone());
+    let own = [last_active, local.in_force(), local.list.clone()];
+    let own = own.into_iter().flatten().map(|list| (list, local.id, false));
+    let mut asked = Vec::new();
+    let mut epoch = 0;
+    for (mut list, local_id, is_from_command_line) in
+        own.chain(new.map(|(list, id)| (list.clone(), Some(*id), true)))
     {
         list.servers.retain(|_, server| !asked.contains(&server.addresses));
         asked.extend(list.servers.values().map(|server| server.addresses.clone()));
-        for other in others::running(ctx, local, &list, me, is_typed)? {
+        for other in others::running(ctx, local, &list, local_id, is_from_command_line)? {
             let stop = "run systemctl stop zk-agent on all other members first";
-            let (is_alone, Other { host, serves, info, .. }) = (other.serves_alone(), other);
+            let is_alone = other.serves_alone();
+            let Other { host, serves, info, .. } = other;
             match info {
                 _ if is_alone => {
                     return refuse(format!(
-                        "{host} serves alone, and only one host can be recovered; to go on from its \
-                         data, run zkctl cluster init there and then here. Otherwise {stop}"
+                        "{host} serves alone, and only one host can be recovered; to go on from \
+                         its data, run zkctl cluster init there and then here. Otherwise {stop}"
                     ));
                 }
                 _ if serves => {
@@ -131,8 +148,8 @@ fn check(
                 None => return refuse(format!("{host} runs and does not report its zxid; {stop}")),
                 Some(info) if is_backup && info.zxid > Zxid::ZERO => {
                     return refuse(format!(
-                        "{host} runs; if the backup was restored there, run zkctl cluster init here. \
-                         Otherwise {stop}"
+                        "{host} runs; if the backup was restored there, run zkctl cluster init \
+                         here. Otherwise {stop}"
                     ));
                 }
                 Some(info) if info.last_txn > stored.zxid => {
@@ -145,8 +162,11 @@ fn check(
             }
         }
     }
-    match is_backup || stored.zxid > Zxid::ZERO {
-        true => Ok(epoch),
-        false => refuse("this host has no data; run this on a survivor, or give --from".into()),
+
+    if !is_backup && stored.zxid <= Zxid::ZERO {
+        let message = "this host has no data; run this command on a surviving member, or specify \
+                       --from";
+        return refuse(message.into());
     }
+    Ok(epoch)
 }

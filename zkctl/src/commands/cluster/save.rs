@@ -13,8 +13,13 @@ pub const ADVICE: &str = "on each other member run: zkctl cluster save-list";
 
 /// cluster save-list
 pub fn save_list(ctx: &mut Context<'_>, SaveList { conf, reload }: &SaveList) -> Result<()> {
-    let (data_dir, start) = (DATA.into(), reload.clone());
-    let server = LocalServer { conf: conf.clone(), data_dir, start, stop: None, dry_run: false };
+    let server = LocalServer {
+        conf: conf.clone(),
+        data_dir: DATA.into(),
+        start: reload.clone(),
+        stop: None,
+        dry_run: false,
+    };
     let local = Local::read(ctx, &server)?;
     let list = match local.report() {
         Some(Report { id, serves: true, is_changing: false, list: Some(list), .. })
@@ -23,15 +28,17 @@ pub fn save_list(ctx: &mut Context<'_>, SaveList { conf, reload }: &SaveList) ->
             list
         }
         Some(Report { id, list: Some(list), .. }) if !list.servers.contains_key(&id) => {
-            let what = format!("server {id} is not in the list in force; run this on the members");
-            return Err(Failure::new(exit::NO, what));
+            let message =
+                format!("server {id} is not in the list in force; run this on the members");
+            return Err(Failure::new(exit::NO, message));
         }
         _ => {
-            let what = "no member that serves answers on this server's socket, or the list is \
+            let message = "no member that serves answers on this server's socket, or the list is \
                         changing; see zkctl cluster status, as root";
-            return Err(Failure::new(exit::NO, what));
+            return Err(Failure::new(exit::NO, message));
         }
     };
+
     let change = Change { settings: with_list(&local, &list), id: local.id, data: Data::Keep };
     if change.settings != local.settings {
         change.check(&local)?;

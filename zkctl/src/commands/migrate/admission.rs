@@ -24,20 +24,21 @@ use crate::session::conn::{Conn, Target};
 use crate::session::four_letter::connect;
 
 /// zk-agent has its admin port on if any other key of that port is set.
-const ADMIN: &str = "admin.enableServer";
+const ADMIN_ENABLED_KEY: &str = "admin.enableServer";
 
 /// A session that cannot be closed without a login expires soon.
-const SESSION_MS: i32 = 6000;
+const PROBE_SESSION_TIMEOUT_MS: i32 = 6000;
 
 /// How long a server may take to close its port after SIGTERM.
-const STOP: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Whether a key decides who is let in, or to which data. An unknown one does in a family of such keys.
 pub fn decides(name: &str) -> bool {
     // Of the keys for members, a server rewrites most itself.
-    let counts = |key: Key| matches!(key.decides, Some(Access | Data)) || name == "reconfigEnabled";
-    let is_kin = |key: Key| key.family_contains(name) && counts(key);
-    keys::find(name).map_or_else(|| keys::all().any(is_kin), counts)
+    let is_relevant =
+        |key: Key| matches!(key.decides, Some(Access | Data)) || name == "reconfigEnabled";
+    let is_relevant_family = |key: Key| key.family_contains(name) && is_relevant(key);
+    keys::find(name).map_or_else(|| keys::all().any(is_relevant_family), is_relevant)
 }
 
 /// `key=value` for people.
@@ -60,43 +61,54 @@ pub struct Wanted {
 impl Wanted {
     /// The keys in which a program differs, each with whether that changes who is let in. Apache's
     /// server may need more keys than zk-agent for the same effect; of those only privileges count.
-    pub fn differences(&self, program: Program, has: &InForce) -> Vec<(String, bool)> {
-        let grants = |key: &str| key.contains("super") || key == "skipACL" && has[key] == "yes";
-        let more =
-            has.keys().filter(|key| decides(key) && (program == Program::ZkAgent || grants(key)));
-        let keys: BTreeSet<&String> = self.settings.keys().chain(more).collect();
-        let has_admin = has.get(ADMIN).map_or_else(
-            || has.keys().any(|key| key.starts_with("admin.")),
-            |value| value.eq_ignore_ascii_case("true"),
-        );
+    pub fn differences(&self, program: Program, actual: &InForce) -> Vec<(String, bool)> {
+        let grants_privilege =
+            |key: &str| key.contains("super") || key == "skipACL" && actual[key] == "yes";
+        let extra_keys = actual
+            .keys()
+            .filter(|key| decides(key) && (program == Program::ZkAgent || grants_privilege(key)));
+        let keys: BTreeSet<&String> = self.settings.keys().chain(extra_keys).collect();
+        let has_admin = match actual.get(ADMIN_ENABLED_KEY) {
+            Some(value) => value.eq_ignore_ascii_case("true"),
+            None => actual.keys().any(|key| key.starts_with("admin.")),
+        };
+
         let differs = |key: &String| match self.settings.get(key) {
-            Some(value) if key == ADMIN => value.eq_ignore_ascii_case("true") != has_admin,
-            Some(path) if has.get(key).is_some_and(|other| is_copy(key, path, other)) => false,
+            Some(value) if key == ADMIN_ENABLED_KEY => {
+                value.eq_ignore_ascii_case("true") != has_admin
+            }
+            Some(path)
+                if actual.get(key).is_some_and(|other| have_same_contents(key, path, other)) =>
+            {
+                false
+            }
             Some(value)
                 if program == Program::ZkAgent
-                    && !has.contains_key(key)
+                    && !actual.contains_key(key)
                     && is_off_by_default(key, value) =>
             {
                 false
             }
-            value => value != has.get(key) && !self.idle.contains(key),
+            value => value != actual.get(key) && !self.idle.contains(key),
         };
-        let opens = |key: &str| key == ADMIN && has_admin && program == Program::ZkAgent;
+        let opens =
+            |key: &str| key == ADMIN_ENABLED_KEY && has_admin && program == Program::ZkAgent;
         let keys = keys.into_iter().filter(|key| differs(key));
         keys.map(|key| (key.clone(), decides(key) || opens(key))).collect()
     }
 
     /// Lists the settings that decide which clients may connect and that differ.
-    pub fn other_admission(&self, program: Program, has: &InForce) -> Option<String> {
-        let keys = self.differences(program, has).into_iter().filter(|(_, decides)| *decides);
+    pub fn other_admission(&self, program: Program, actual: &InForce) -> Option<String> {
+        let keys = self.differences(program, actual).into_iter().filter(|(_, decides)| *decides);
         let pair = |(key, _): (String, bool)| {
             format!(
                 "{} instead of {}",
-                line(&key, has.get(&key)),
+                line(&key, actual.get(&key)),
                 line(&key, self.settings.get(&key))
             )
         };
-        Some(keys.map(pair).collect::<Vec<_>>().join(", ")).filter(|pairs| !pairs.is_empty())
+        let pairs: Vec<String> = keys.map(pair).collect();
+        if pairs.is_empty() { None } else { Some(pairs.join(", ")) }
     }
 }
 
@@ -106,7 +118,7 @@ fn is_off_by_default(key: &str, value: &str) -> bool {
 }
 
 /// Whether two values of a key name files with the same content.
-fn is_copy(key: &str, one: &str, other: &str) -> bool {
+fn have_same_contents(key: &str, one: &str, other: &str) -> bool {
     let read = |path: &str| std::fs::read(path).ok();
     names_a_file(key) && read(one).is_some_and(|bytes| Some(bytes) == read(other))
 }
@@ -126,21 +138,22 @@ impl Anonymous {
         let target = Target {
             auth: Vec::new(),
             sasl: None,
-            session_timeout_ms: SESSION_MS,
+            session_timeout_ms: PROBE_SESSION_TIMEOUT_MS,
             ..target.clone()
         };
         // With leaderServes=no a leader takes no session.
         let Ok(conn) = Conn::open(&target) else { return Anonymous::default() };
-        let passes = |done: Result<()>| match done.map_err(|failure| failure.exit) {
+        let is_allowed = |result: Result<()>| match result.map_err(|failure| failure.exit) {
             Ok(()) | Err(exit::VERSION) => Some(true),
             Err(exit::NO_AUTH) => Some(false),
             Err(_) => None,
         };
-        let is_served = passes(conn.sync("/"));
+        let is_served = is_allowed(conn.sync("/"));
         let [writes_root, skips_acls] = ["/", CONFIG].map(|path| {
-            is_served
-                .filter(|it| *it)
-                .and_then(|_| passes(conn.set(path, None, i32::MAX).map(drop)))
+            if is_served != Some(true) {
+                return None;
+            }
+            is_allowed(conn.set(path, None, i32::MAX).map(drop))
         });
         // A session that cannot be closed expires.
         let _ = conn.close();
@@ -149,15 +162,16 @@ impl Anonymous {
 
     /// Refuses settings that would admit more: zoo.cfg may have been edited since the server read it.
     pub fn check_settings(&self, settings: &InForce) -> std::result::Result<(), String> {
-        let is = |key, wanted| settings.get(key).is_some_and(|it| it.eq_ignore_ascii_case(wanted));
-        let requires =
-            is("sessionRequireClientSASLAuth", "true") || is("enforce.auth.enabled", "true");
+        let has_value =
+            |key, wanted| settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
+        let requires_login = has_value("sessionRequireClientSASLAuth", "true")
+            || has_value("enforce.auth.enabled", "true");
         let cause = match (self.is_served, self.skips_acls) {
-            (Some(false), _) if !requires => {
-                "requires a login, but neither sessionRequireClientSASLAuth nor enforce.auth.enabled is \
-                 true in its settings"
+            (Some(false), _) if !requires_login => {
+                "requires a login, but neither sessionRequireClientSASLAuth nor \
+                 enforce.auth.enabled is true in its settings"
             }
-            (_, Some(false)) if settings.get("skipACL").is_some_and(|it| it == "yes") => {
+            (_, Some(false)) if settings.get("skipACL").is_some_and(|value| value == "yes") => {
                 "checks ACLs, but its settings have skipACL=yes"
             }
             _ => return Ok(()),
@@ -173,11 +187,11 @@ impl Anonymous {
             ("write to /", before.writes_root, self.writes_root),
             ("pass over ACLs", before.skips_acls, self.skips_acls),
         ];
-        all.into_iter().find_map(|(what, before, now)| match (before?, now?) {
+        all.into_iter().find_map(|(action, before, now)| match (before?, now?) {
             (false, true) => {
-                Some(format!("a client without a login may {what}, and could not before"))
+                Some(format!("a client without a login may {action}, and could not before"))
             }
-            (true, false) => Some(format!("a client without a login may no longer {what}")),
+            (true, false) => Some(format!("a client without a login may no longer {action}")),
             _ => None,
         })
     }
@@ -199,43 +213,47 @@ impl Admission {
     pub fn check(&self, program: Program) -> Result<()> {
         let address = &self.target.servers;
         let running = Running::find(&self.conf, address);
-        let running = running.map(|found| found.filter(|it| it.program == program));
-        let of_settings = self.wanted.as_ref().and_then(|wanted| match &running {
+        let running = running.map(|found| found.filter(|process| process.program == program));
+        let settings_difference = self.wanted.as_ref().and_then(|wanted| match &running {
             Ok(Some(running)) => {
-                self.difference(wanted, running).unwrap_or_else(|it| Some(it.what))
+                self.difference(wanted, running).unwrap_or_else(|failure| Some(failure.what))
             }
             Ok(None) => Some("its process is not found, so its settings are unknown".to_owned()),
             Err(failure) => Some(format!("its settings are unknown: {failure}")),
         });
-        let of_client = || Anonymous::of(&self.target).difference(&self.anonymous);
-        let Some(cause) = of_settings.or_else(of_client) else { return Ok(()) };
+        let probe_difference = || Anonymous::of(&self.target).difference(&self.anonymous);
+        let Some(cause) = settings_difference.or_else(probe_difference) else { return Ok(()) };
+
         let pid = running.ok().flatten().map(|running| Pid::from_raw(running.pid.cast_signed()));
         let is_stopped = pid.is_some_and(|pid| kill(pid, Signal::SIGTERM).is_ok())
-            && host::wait_for(STOP, || connect(address, Duration::from_secs(1)).is_err());
+            && host::wait_for(STOP_TIMEOUT, || connect(address, Duration::from_secs(1)).is_err());
         let state = if is_stopped { "it was stopped" } else { "STOP IT NOW" };
-        let (new, old) = (program.name(), program.other().name());
+        let new = program.name();
+        let old = program.other().name();
         let remedy = "correct its settings or its start command";
-        let what =
+        let message =
             format!("{new} does not admit the same clients as {old}: {cause}; {state}; {remedy}");
-        Err(Failure::new(exit::FAILED, what))
+        Err(Failure::new(exit::FAILED, message))
     }
 
     fn difference(&self, wanted: &Wanted, running: &Running) -> Result<Option<String>> {
         let other = running.other_conf(&self.conf);
         let conf: &Path = other.as_ref().unwrap_or(&self.conf);
         let found = Found::of_process(zoo_cfg::read(conf)?, &running.options, &running.folder);
-        let mut has = found.in_force(running.program);
+        let mut actual = found.in_force(running.program);
         let is_member =
             |all: &InForce| all.keys().any(|key| key == DYNAMIC || key.starts_with("server."));
-        if is_member(&wanted.settings) && !is_member(&has) {
+        if is_member(&wanted.settings) && !is_member(&actual) {
             return Ok(Some(format!("with {} it has no members", conf.display())));
         }
-        if other.is_none() && has.contains_key(DYNAMIC) {
+        if other.is_none() && actual.contains_key(DYNAMIC) {
             // A server with reconfigEnabled may have moved the client port to its dynamic file.
             let moved = wanted.settings.iter().filter(|(key, _)| key.starts_with("clientPort"));
-            moved.for_each(|(key, value)| _ = has.entry(key.clone()).or_insert(value.clone()));
+            for (key, value) in moved {
+                actual.entry(key.clone()).or_insert_with(|| value.clone());
+            }
         }
-        let pairs = wanted.other_admission(running.program, &has);
+        let pairs = wanted.other_admission(running.program, &actual);
         Ok(pairs.map(|pairs| format!("with {} it has {pairs}", conf.display())))
     }
 }
@@ -263,7 +281,7 @@ mod tests {
                    -Dzookeeper.ssl.sslProvider=JDK";
         let settings = found("", old).in_force(Program::Apache);
         let wanted = Wanted { settings, idle: ["ssl.sslProvider".to_owned()].into() };
-        let of = |file| {
+        let differences = |file| {
             let all =
                 wanted.differences(Program::ZkAgent, &found(file, "").in_force(Program::ZkAgent));
             all.iter()
@@ -271,9 +289,9 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join(" ")
         };
-        assert_eq!(of("superUser=a\njute.maxbuffer=5\nsnapCount=7"), "");
-        assert_eq!(of("superUser=b"), "jute.maxbuffer:false superUser:true");
-        let opened = of("superUser=a\njute.maxbuffer=5\nskipACL=yes\nadmin.serverPort=1");
+        assert_eq!(differences("superUser=a\njute.maxbuffer=5\nsnapCount=7"), "");
+        assert_eq!(differences("superUser=b"), "jute.maxbuffer:false superUser:true");
+        let opened = differences("superUser=a\njute.maxbuffer=5\nskipACL=yes\nadmin.serverPort=1");
         assert_eq!(opened, "admin.enableServer:true skipACL:true");
     }
 }

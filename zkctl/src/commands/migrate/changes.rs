@@ -7,32 +7,36 @@ use super::found::InForce;
 /// Each such key that matters with these settings of Apache's server: what changes, and the way back.
 pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
     let has = |key: &str| old.contains_key(key);
-    let is = |key: &str, wanted| old.get(key).is_some_and(|it| it.eq_ignore_ascii_case(wanted));
-    let had_admin = !is("admin.enableServer", "false");
+    let has_value =
+        |key: &str, wanted| old.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
+    let had_admin = !has_value("admin.enableServer", "false");
     let keeps_admin = had_admin && old.keys().any(|key| key.starts_with("admin."));
-    let purge_hours = old.get("autopurge.purgeInterval").map(|it| it.parse().unwrap_or(0i64));
-    let clients_tls = has("secureClientPort") || is("client.portUnification", "true");
-    let servers_tls = is("sslQuorum", "true") || is("portUnification", "true");
+    let purge_hours = old.get("autopurge.purgeInterval").map(|value| value.parse().unwrap_or(0i64));
+    let clients_tls = has("secureClientPort") || has_value("client.portUnification", "true");
+    let servers_tls = has_value("sslQuorum", "true") || has_value("portUnification", "true");
     let versions = "TLS 1.2 is accepted beside 1.3; set it to TLSv1.3 to refuse 1.2";
     let ipv4_only =
         "0.0.0.0 no longer accepts IPv6 clients; set it to :: to accept both IPv4 and IPv6";
     let all = [
-        (is(CLIENT_PORT_ADDRESS, "0.0.0.0"), CLIENT_PORT_ADDRESS, ipv4_only),
-        (is(SECURE_CLIENT_PORT_ADDRESS, "0.0.0.0"), SECURE_CLIENT_PORT_ADDRESS, ipv4_only),
+        (has_value(CLIENT_PORT_ADDRESS, "0.0.0.0"), CLIENT_PORT_ADDRESS, ipv4_only),
+        (has_value(SECURE_CLIENT_PORT_ADDRESS, "0.0.0.0"), SECURE_CLIENT_PORT_ADDRESS, ipv4_only),
         (
             had_admin && !keeps_admin,
             "admin.enableServer",
-            "the admin port 8080 is closed; set it to true, and admin.serverAddress=0.0.0.0 for other hosts",
+            "the admin port 8080 is closed; set it to true, and admin.serverAddress=0.0.0.0 for \
+             other hosts",
         ),
         (
             keeps_admin && !has("admin.serverAddress"),
             "admin.serverAddress",
-            "the admin port moves from all addresses to 127.0.0.1; set it to 0.0.0.0 for other hosts",
+            "the admin port moves from all addresses to 127.0.0.1; set it to 0.0.0.0 for other \
+             hosts",
         ),
         (
             keeps_admin && !has("admin.openRootAcl"),
             "admin.openRootAcl",
-            "an open ACL on / no longer lets every caller take or restore a snapshot; set it to allow",
+            "an open ACL on / no longer lets every caller take or restore a snapshot; set it to \
+             allow",
         ),
         (
             purge_hours.is_none(),
@@ -48,12 +52,16 @@ pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
         (
             servers_tls
                 && !has("ssl.quorum.members")
-                && !is("ssl.quorum.hostnameVerification", "false"),
+                && !has_value("ssl.quorum.hostnameVerification", "false"),
             "ssl.quorum.members",
-            "a member's certificate must name its host as server.N does; set it to warn to admit others",
+            "a member's certificate must name its host as server.N does; set it to warn to admit \
+             others",
         ),
     ];
-    all.into_iter().filter(|(matters, ..)| *matters).map(|(_, key, what)| (key, what)).collect()
+    all.into_iter()
+        .filter(|(applies, ..)| *applies)
+        .map(|(_, key, message)| (key, message))
+        .collect()
 }
 
 #[cfg(test)]

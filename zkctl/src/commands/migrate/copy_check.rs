@@ -21,6 +21,7 @@ pub fn compare_digests(data: &Path, settings: &Document) -> Result<Option<String
             trial.set(key, value);
         }
     }
+
     let config = scratch.path().join("zoo.cfg");
     host::write_like(&config, &trial.bytes(), &config)?;
     let mut dry_run = Command::new(agent()?);

@@ -23,8 +23,8 @@ pub fn write_settings(to: &Path, file: &Document, reader: Option<&Reader>) -> Re
     if !file.entries().any(|(key, _)| is_secret(key)) {
         return host::write_like(to, &file.bytes(), to);
     }
-    let access =
-        reader.map_or(FileAccess::Mode(0o640), |it| FileAccess::Group(it.user.gid.as_raw()));
+    let access = reader
+        .map_or(FileAccess::Mode(0o640), |reader| FileAccess::Group(reader.user.gid.as_raw()));
     write_file(to, &file.bytes(), access, IfExists::Replace)
         .map_err(|error| host::of_file(to, &error))
 }
@@ -34,14 +34,17 @@ pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
     for row in &mut plan.rows {
         let Some(key) = row.new_key().filter(|key| names_a_file(key)) else { continue };
         let Some(path) = plan.file.path(key).map(|value| path_of(key, &value)) else { continue };
-        if let Some(why) = reader.trouble(&path)? {
-            (row.disposition, row.remark) = (Disposition::Unreadable, why);
+        if let Some(reason) = reader.trouble(&path)? {
+            row.disposition = Disposition::Unreadable;
+            row.remark = reason;
         }
     }
-    let section = section(&plan.file, found).filter(|it| it.mechanism() == Some(Mechanism::Gssapi));
-    if let Some(path) = section.as_ref().and_then(Section::keytab) {
-        let why = reader.trouble(Path::new(path))?;
-        plan.rows.extend(why.map(|why| Row::new("keyTab", path, Disposition::Unreadable, why)));
+    let section =
+        section(&plan.file, found).filter(|section| section.mechanism() == Some(Mechanism::Gssapi));
+    if let Some(path) = section.as_ref().and_then(Section::keytab)
+        && let Some(reason) = reader.trouble(Path::new(path))?
+    {
+        plan.rows.push(Row::new("keyTab", path, Disposition::Unreadable, reason));
     }
     Ok(())
 }
@@ -49,13 +52,14 @@ pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
 /// Refuses a password for the user `super` that only zk-agent would accept.
 pub fn check_super_user(plan: &mut Plan, found: &Found) {
     const KEY: &str = "SASLAuthenticationProvider.superPassword";
-    let section =
-        section(&plan.file, found).filter(|it| it.mechanism() == Some(Mechanism::DigestMd5));
-    if plan.file.value(KEY).is_some() && section.is_some_and(|it| it.option("user_super").is_none())
+    let section = section(&plan.file, found)
+        .filter(|section| section.mechanism() == Some(Mechanism::DigestMd5));
+    if plan.file.value(KEY).is_some()
+        && section.is_some_and(|section| section.option("user_super").is_none())
     {
-        let why = "Apache's server refuses the user super, whom the JAAS file lacks, and zk-agent would admit \
-                   that user; remove this setting, or add user_super";
-        plan.mark(KEY, Disposition::Unsupported, why);
+        let reason = "Apache's server refuses the user super, whom the JAAS file lacks, and \
+                      zk-agent would admit that user; remove this setting, or add user_super";
+        plan.mark(KEY, Disposition::Unsupported, reason);
     }
 }
 
@@ -104,60 +108,65 @@ mod tests {
     }
 
     fn row(key: &str, value: &Path) -> Row {
-        let (key, value) = (key.to_owned(), value.display().to_string());
-        Row { key, value, disposition: Disposition::Kept, remark: String::new() }
+        Row::new(key, &value.display().to_string(), Disposition::Kept, "")
     }
 
-    /// Goal: each file that another user cannot read is named with a command, and the command helps.
-    /// Method: as root, with the user `nobody`; others have no second user to try with.
+    /// Goal: each unreadable file is reported with a command that makes it readable.
+    /// Method: check the files as `nobody`. Switching to that user requires root.
     #[test]
     #[ignore = "needs root"]
     fn files_of_others_are_named_with_the_command() {
         assert!(geteuid().is_root(), "this test needs root");
         let user = User::from_name("nobody").unwrap().expect("the user nobody");
-        let place = TestDir::new();
+        let dir = TestDir::new();
         let login = "Server { com.sun.security.auth.module.Krb5LoginModule required\n\
                      keyTab=\"HERE/keytab\" principal=\"zookeeper/h@R\"; };";
-        let login = login.replace("HERE", &place.0.path().display().to_string());
-        let keytab = place.file("keytab", "", 0o600);
-        let jaas = place.file("login.conf", &login, 0o644);
-        let (key, trust) = (place.file("k 1.pem", "", 0o600), place.file("ca.pem", "", 0o644));
-        let none = place.0.path().join("none");
+        let login = login.replace("HERE", &dir.0.path().display().to_string());
+        let keytab = dir.file("keytab", "", 0o600);
+        let jaas = dir.file("login.conf", &login, 0o644);
+        let key = dir.file("k 1.pem", "", 0o600);
+        let trust = dir.file("ca.pem", "", 0o644);
+        let missing = dir.0.path().join("none");
         let rows = vec![
             row("ssl.keyStore.location", &key),
             row("-Dzookeeper.ssl.trustStore.location", &trust),
-            row("ssl.trustStore.passwordPath", &none),
+            row("ssl.trustStore.passwordPath", &missing),
             row("-Djava.security.auth.login.config", &jaas),
-            row("dataDir", &none),
+            row("dataDir", &missing),
         ];
         let mut file = Document::default();
-        rows.iter().for_each(|row| file.set(row.new_key().unwrap(), &row.value));
+        for row in &rows {
+            file.set(row.new_key().unwrap(), &row.value);
+        }
         let mut plan = Plan { rows, file, ..Plan::default() };
         let reader = Reader { user, by_unit: false, theirs: None };
         check(&mut plan, &Found::default(), &reader).unwrap();
-        let fates: Vec<bool> =
+
+        let unreadable: Vec<bool> =
             plan.rows.iter().map(|row| row.disposition == Disposition::Unreadable).collect();
-        assert_eq!(fates, [true, false, true, false, false, true], "{plan:?}");
+        assert_eq!(unreadable, [true, false, true, false, false, true], "{plan:?}");
         assert!(plan.stops());
         assert!(plan.rows[2].remark.contains("No such file"), "{plan:?}");
         assert_eq!(plan.rows[5].value, keytab.display().to_string());
-        for at in [0, 5] {
-            let (_, command) = plan.rows[at].remark.split_once(": ").unwrap();
+        for index in [0, 5] {
+            let (_, command) = plan.rows[index].remark.split_once(": ").unwrap();
             assert!(command.starts_with("chgrp "), "{command}");
             host::must(Command::new("sh").args(["-c", command])).unwrap();
         }
         assert_eq!(reader.trouble(&key).unwrap(), None);
         assert_eq!(reader.trouble(&keytab).unwrap(), None);
+
         // The group of a file may be how Apache's server reads it.
         nix::unistd::chown(&trust, None, Some(1.into())).unwrap();
         fs::set_permissions(&trust, fs::Permissions::from_mode(0o640)).unwrap();
-        let why = reader.trouble(&trust).unwrap().unwrap();
-        assert!(why.contains(": usermod -aG ") && why.ends_with(" nobody"), "{why}");
-        fs::set_permissions(place.0.path(), fs::Permissions::from_mode(0o700)).unwrap();
-        let why = reader.trouble(&key).unwrap().unwrap();
-        assert!(why.contains("may not enter") && why.contains("chmod g+x"), "{why}");
-        fs::set_permissions(place.0.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        let to = place.0.path().join("zoo.cfg");
+        let reason = reader.trouble(&trust).unwrap().unwrap();
+        assert!(reason.contains(": usermod -aG ") && reason.ends_with(" nobody"), "{reason}");
+        fs::set_permissions(dir.0.path(), fs::Permissions::from_mode(0o700)).unwrap();
+        let reason = reader.trouble(&key).unwrap().unwrap();
+        assert!(reason.contains("may not enter") && reason.contains("chmod g+x"), "{reason}");
+        fs::set_permissions(dir.0.path(), fs::Permissions::from_mode(0o755)).unwrap();
+
+        let to = dir.0.path().join("zoo.cfg");
         let file = Document::parse(b"dataDir=/d\nssl.keyStore.password : x\n").unwrap();
         write_settings(&to, &file, Some(&reader)).unwrap();
         assert_eq!(fs::metadata(&to).unwrap().mode() & 0o777, 0o640);

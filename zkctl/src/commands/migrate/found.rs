@@ -61,7 +61,7 @@ impl Found {
         for word in options {
             match word.strip_prefix("-D").and_then(|text| text.split_once('=')) {
                 Some((name, value)) if self.scripts.doubt(name).is_none() => {
-                    self.properties.retain(|(before, _)| before != name);
+                    self.properties.retain(|(existing, _)| existing != name);
                     self.properties.push((name.to_owned(), value.to_owned()));
                 }
                 _ => self.options.push(word),
@@ -74,7 +74,7 @@ impl Found {
     pub fn keys(&self) -> Vec<(&str, String)> {
         let mut keys: Vec<&str> = Vec::new();
         for (key, _) in self.file.entries() {
-            keys.retain(|before| *before != key);
+            keys.retain(|existing| *existing != key);
             keys.push(key);
         }
         keys.into_iter().map(|key| (key, self.file.path(key).unwrap_or_default())).collect()
@@ -82,13 +82,19 @@ impl Found {
 
     /// The value of `-Dname`.
     pub fn property(&self, name: &str) -> Option<&str> {
-        self.properties.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+        self.properties
+            .iter()
+            .find(|(existing, _)| existing == name)
+            .map(|(_, value)| value.as_str())
     }
 
     /// A value, with the working directory before a relative path.
     pub fn completed(&self, key: &str, value: &str) -> String {
+        if !is_path(key) || value.is_empty() {
+            return value.to_owned();
+        }
         let path = path_of(key, value);
-        match self.folder.as_ref().filter(|_| is_path(key) && !value.is_empty()) {
+        match &self.folder {
             Some(folder) if path.is_relative() => folder.join(path).display().to_string(),
             _ => value.to_owned(),
         }
@@ -96,27 +102,32 @@ impl Found {
 
     /// The directory of `dataDir` or `dataLogDir`. Apache's server reads the path as ISO-8859-1.
     pub fn directory(&self, key: &str) -> Option<PathBuf> {
-        let [latin, utf8] = [self.file.value(key)?, &self.file.path(key)?]
-            .map(|value| PathBuf::from(self.completed(key, value)));
+        let latin = PathBuf::from(self.completed(key, self.file.value(key)?));
+        let utf8 = PathBuf::from(self.completed(key, &self.file.path(key)?));
         Some(if latin.join("version-2").is_dir() { latin } else { utf8 })
     }
 
     /// What a program makes of these settings. Where it reads both, zoo.cfg wins over an option.
     pub fn in_force(&self, program: Program) -> InForce {
-        let is_ours = program == Program::ZkAgent;
-        let options = self.properties.iter().filter_map(|(name, value)| match is_ours {
-            true => Some((name.strip_prefix("zookeeper.").unwrap_or(name), value.clone())),
-            false => Some((key_of_option(name)?, value.clone())),
+        let is_agent = program == Program::ZkAgent;
+        let options = self.properties.iter().filter_map(|(name, value)| {
+            let key = if is_agent {
+                name.strip_prefix("zookeeper.").unwrap_or(name)
+            } else {
+                key_of_option(name)?
+            };
+            Some((key, value.clone()))
         });
-        let keys = self.keys().into_iter().filter(|(key, _)| is_ours || !apache_passes_over(key));
-        let plain = |(key, value): (&str, String)| {
+        let keys = self.keys().into_iter().filter(|(key, _)| is_agent || !apache_passes_over(key));
+        let normalize = |(key, value): (&str, String)| {
             let value = self.completed(key, value.trim());
-            let real = is_path(key).then(|| path_of(key, &value).canonicalize().ok()).flatten();
-            (key.to_owned(), real.map_or(value, |path| path.display().to_string()))
+            let canonical =
+                if is_path(key) { path_of(key, &value).canonicalize().ok() } else { None };
+            (key.to_owned(), canonical.map_or(value, |path| path.display().to_string()))
         };
-        let mut all: InForce = options.chain(keys).map(plain).collect();
-        all.retain(|_, value| !value.is_empty());
-        all
+        let mut settings: InForce = options.chain(keys).map(normalize).collect();
+        settings.retain(|_, value| !value.is_empty());
+        settings
     }
 
     /// The members; `None` also for a list that `check-config` will refuse.
@@ -129,8 +140,10 @@ impl Found {
         let config = ServerConfig::of_document(Path::new("zoo.cfg"), &self.file);
         let endpoints =
             zookeeper::client_endpoints(&config, &self.members().unwrap_or_default(), id);
-        let (host, port) =
-            endpoints.iter().next().map_or(("::", DEFAULT_PORT), |place| (&place.host, place.port));
+        let (host, port) = endpoints
+            .iter()
+            .next()
+            .map_or(("::", DEFAULT_PORT), |endpoint| (&endpoint.host, endpoint.port));
         let host = if is_wildcard(host) { "127.0.0.1" } else { host };
         (joined(host, &port.to_string()), endpoints.tls_only().is_some())
     }
@@ -154,10 +167,12 @@ pub mod tests {
              -Djava.security.auth.login.config==file:no-j",
         );
         let text = |program| {
-            let lines = found.in_force(program).into_iter().map(|(key, it)| format!("{key}={it}"));
+            let lines =
+                found.in_force(program).into_iter().map(|(key, value)| format!("{key}={value}"));
             lines.collect::<Vec<_>>().join(" ")
         };
-        let [jaas, store] = [format!("{JAAS}=/srv/no-j"), "ssl.keyStore.location=/srv/no-k".into()];
+        let jaas = format!("{JAAS}=/srv/no-j");
+        let store = "ssl.keyStore.location=/srv/no-k";
         assert_eq!(text(Program::Apache), format!("{jaas} jute.maxbuffer=2 skipACL=no {store}"));
         let ours = "jute.maxbuffer=1 portUnification=true sasl.users=/u skipACL=no";
         assert_eq!(text(Program::ZkAgent), format!("{jaas} {ours} {store}"));

@@ -58,7 +58,12 @@ pub struct InPlace {
     #[arg(long, value_name = "FILE")]
     pub zk_agent: Option<PathBuf>,
     /// Time limit for each step: stopping, starting and catching up
-    #[arg(long, value_name = "DURATION", default_value = "120s", value_parser = crate::base::duration::whole_seconds)]
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "120s",
+        value_parser = crate::base::duration::whole_seconds
+    )]
     pub wait: u32,
     /// Migrate this member even if it is the leader. Use this after migrating all other members
     #[arg(long)]
@@ -81,7 +86,7 @@ pub struct InPlace {
 }
 
 /// A member that has passed all checks.
-struct Member {
+struct CheckedMember {
     agent: PathBuf,
     target: Program,
     both: Both,
@@ -99,37 +104,42 @@ pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
         say(ctx, "all checks have passed; nothing was changed");
         return Ok(());
     }
+
     let mut undo = Undo::default();
     let stopped = stop(ctx, args, &member, &mut undo);
     let has_started = stopped.is_ok();
     stopped.and_then(|()| start(ctx, args, &member)).map_err(|failure| {
-        let (here, target) = (&member.addresses[0], member.target);
-        let warning =
-            member.both.warning(target, has_started && steps::may_run(target, here, srvr(here)));
+        let local_address = &member.addresses[0];
+        let target = member.target;
+        let warning = member.both.warning(
+            target,
+            has_started && steps::may_run(target, local_address, srvr(local_address)),
+        );
         // Until its first snapshot, zk-agent needs the files that the export has replaced.
-        let old = || match undo.run() {
+        let revert = || match undo.run() {
             Ok(()) => {
                 format!("{} can be started again: it has the newest data", target.other().name())
             }
-            Err(worse) => format!("and the export could not be undone: {worse}"),
+            Err(undo_failure) => format!("and the export could not be undone: {undo_failure}"),
         };
-        failed(format!("migrate: {failure}; {}", warning.unwrap_or_else(old)))
+        failed(format!("migrate: {failure}; {}", warning.unwrap_or_else(revert)))
     })
 }
 
-fn failed(what: String) -> Failure {
-    Failure::new(exit::FAILED, what)
+fn failed(message: String) -> Failure {
+    Failure::new(exit::FAILED, message)
 }
 
 fn srvr(address: &str) -> Option<Srvr> {
     Srvr::parse(ask_plain(address, "srvr", ANSWER))
 }
 
-fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
+fn check(ctx: &Context<'_>, args: &InPlace) -> Result<CheckedMember> {
     let addresses = addresses(&args.members)?;
     let target =
         if args.direction == Direction::ToApache { Program::Apache } else { Program::ZkAgent };
-    let (conf, address) = (&args.config, Some(addresses[0].as_str()));
+    let conf = &args.config;
+    let address = Some(addresses[0].as_str());
     let old = Source::read(&Search { conf, program: target.other(), address, stop: &args.stop })?;
     let agent = args.zk_agent.clone().map_or_else(host::agent, Ok)?;
     // The export needs the program only after the stop.
@@ -137,42 +147,46 @@ fn check(ctx: &Context<'_>, args: &InPlace) -> Result<Member> {
     if !old.data.is_dir() {
         return Err(failed(format!("dataDir {} is not a directory", old.data.display())));
     }
+
     let dirs = [old.data.as_path(), old.log.as_path()];
     let both = Both::new(&agent, dirs, dirs);
-    both.check_is_behind(target, srvr(&addresses[0]).map(|told| told.program))?;
+    both.check_is_behind(target, srvr(&addresses[0]).map(|status| status.program))?;
     let wanted = match target {
-        Program::ZkAgent => for_zk_agent(args, &old, &agent)?,
-        Program::Apache => for_apache(args, &old)?,
+        Program::ZkAgent => check_for_zk_agent(args, &old, &agent)?,
+        Program::Apache => check_for_zookeeper(args, &old)?,
     };
     let mut admission = old.admission(ctx, conf);
-    admission.anonymous.check_settings(&wanted.settings).or_else(|why| {
-        // Options that cannot be read may be in --start.
-        if old.unknown.is_some() && !start_options(&args.start)?.is_empty() {
-            Ok(())
-        } else {
-            Err(failed(why))
+    if let Err(reason) = admission.anonymous.check_settings(&wanted.settings) {
+        // If the old server's options are unknown, `--start` may supply the missing settings.
+        let start_may_supply = old.unknown.is_some() && !start_options(&args.start)?.is_empty();
+        if !start_may_supply {
+            return Err(failed(reason));
         }
-    })?;
+    }
     let is_known = old.found.runs || target == Program::ZkAgent && !args.options_taken;
-    admission.wanted = Some(wanted).filter(|_| is_known && old.unknown.is_none());
+    admission.wanted = if is_known && old.unknown.is_none() { Some(wanted) } else { None };
+
     if !args.force {
-        let told: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
-        let modes: Vec<_> = told.iter().map(|told| Some(told.as_ref()?.mode)).collect();
+        let statuses: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
+        let modes: Vec<_> = statuses.iter().map(|status| Some(status.as_ref()?.mode)).collect();
         check_ensemble(&addresses, &modes, args.leader_last)?;
-        let members: Vec<_> = addresses.iter().zip(told.into_iter().flatten()).collect();
+        let members: Vec<_> = addresses.iter().zip(statuses.into_iter().flatten()).collect();
         if target == Program::ZkAgent {
-            members.iter().try_for_each(|(address, told)| told.check_release(address))?;
+            for (address, status) in &members {
+                status.check_release(address)?;
+            }
         }
         let voters = old.found.members().map_or(0, |list| list.voters().count());
         check_ids(ctx, &members, voters, old.id)?;
     }
-    Ok(Member { agent, target, both, data: old.data, log: old.log, addresses, admission })
+    Ok(CheckedMember { agent, target, both, data: old.data, log: old.log, addresses, admission })
 }
 
 /// Refuses unless zk-agent will start, and have the settings of Apache's server with its Java options.
-fn for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
+fn check_for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
     let waived = Waived { options: args.options_taken, certificates: args.force };
-    let (plan, config) = (old.plan(agent, None, waived)?, args.config.display());
+    let plan = old.plan(agent, None, waived)?;
+    let config = args.config.display();
     let mut causes = Vec::new();
     for row in &plan.rows {
         match row.disposition {
@@ -181,29 +195,33 @@ fn for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
             _ => {}
         }
     }
-    let (wanted, options) = (plan.wanted(), start_options(&args.start)?);
-    let has = Found::of_process(old.found.file.clone(), &options, &std::env::current_dir()?);
-    let has = has.in_force(Program::ZkAgent);
-    let mut keys = wanted.differences(Program::ZkAgent, &has);
+
+    let wanted = plan.wanted();
+    let options = start_options(&args.start)?;
+    let actual = Found::of_process(old.found.file.clone(), &options, &std::env::current_dir()?);
+    let actual = actual.in_force(Program::ZkAgent);
+    let mut keys = wanted.differences(Program::ZkAgent, &actual);
     // The operator's word does not count against what the running server shows.
     keys.retain(|(_, decides)| !args.options_taken || *decides && old.found.runs);
     for (key, _) in keys {
         let option =
             plan.rows.iter().find(|row| row.key.starts_with("-D") && row.key.ends_with(&key));
         let name = option.map_or(&key, |row| &row.key);
-        let place = old.found.scripts.place(name).map(|it| format!("{it}: ")).unwrap_or_default();
+        let location =
+            old.found.scripts.place(name).map(|source| format!("{source}: ")).unwrap_or_default();
         let remedy = match wanted.settings.get(&key) {
             None => "remove it from the options of zk-agent".to_owned(),
             value => format!("write {} into {config}", line(&key, value)),
         };
         causes.push(format!(
-            "{place}{name}: zk-agent would have {}; {remedy}",
-            line(&key, has.get(&key))
+            "{location}{name}: zk-agent would have {}; {remedy}",
+            line(&key, actual.get(&key))
         ));
     }
     if !causes.is_empty() {
         return Err(failed(causes.join("; ")));
     }
+
     // Its warnings name the keys that will have no effect.
     let mut command = check_config(agent, &args.config, &options);
     run_attached(command.stdout(std::io::stderr()), &format!("zk-agent check-config {config}"))?;
@@ -211,9 +229,11 @@ fn for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
 }
 
 /// The settings of zk-agent, which Apache's server must have. Its options show only after its start.
-fn for_apache(args: &InPlace, old: &Source) -> Result<Wanted> {
-    if let Some(why) = old.unknown.as_ref().filter(|_| !args.options_taken) {
-        return Err(failed(why.clone()));
+fn check_for_zookeeper(args: &InPlace, old: &Source) -> Result<Wanted> {
+    if !args.options_taken
+        && let Some(reason) = &old.unknown
+    {
+        return Err(failed(reason.clone()));
     }
     let mut settings = old.found.in_force(Program::ZkAgent);
     if settings.remove("sasl.users").is_some() && !args.options_taken {
@@ -226,6 +246,7 @@ fn for_apache(args: &InPlace, old: &Source) -> Result<Wanted> {
             "zkctl: Apache's server needs the option -D{key}={value}; it does not read this key"
         );
     }
+
     // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
     let zookeeper = Found { file: old.found.file.clone(), ..Found::default() };
     if let Some(warning) = fips::warning(&old.found, &zookeeper, &args.start) {
@@ -256,16 +277,16 @@ fn check_ensemble(
     modes: &[Option<ServerMode>],
     leader_last: bool,
 ) -> Result<()> {
-    if let Some(at) = modes.iter().position(Option::is_none) {
-        let address = &addresses[at];
+    if let Some(index) = modes.iter().position(Option::is_none) {
+        let address = &addresses[index];
         return Err(failed(format!("{address} doesn't serve; all members must be up")));
     }
-    let leads = |mode: &Option<ServerMode>| *mode == Some(ServerMode::Leader);
-    let leaders = modes.iter().filter(|mode| leads(mode)).count();
+    let is_leader = |mode: &Option<ServerMode>| *mode == Some(ServerMode::Leader);
+    let leaders = modes.iter().filter(|mode| is_leader(mode)).count();
     if leaders != 1 {
         return Err(failed(format!("the members have {leaders} leaders, and need exactly one")));
     }
-    if leads(&modes[0]) && !leader_last {
+    if is_leader(&modes[0]) && !leader_last {
         let remedy = "migrate it last, with --leader-last (migrate.sh: LEADER_LAST=1)";
         return Err(failed(format!("this member is the leader; {remedy}")));
     }
@@ -281,14 +302,11 @@ fn check_ids(
     myid: Option<i64>,
 ) -> Result<()> {
     let mut seen = std::collections::BTreeMap::new();
-    for (at, (address, told)) in members.iter().enumerate() {
-        let conn = match Conn::open(&Target {
-            servers: address.to_string(),
-            tls: None,
-            ..ctx.target.clone()
-        }) {
+    for (index, (address, status)) in members.iter().enumerate() {
+        let target = Target { servers: address.to_string(), tls: None, ..ctx.target.clone() };
+        let conn = match Conn::open(&target) {
             // With leaderServes=no it takes no session; only one address has said that it leads.
-            Err(_) if told.mode == ServerMode::Leader => continue,
+            Err(_) if status.mode == ServerMode::Leader => continue,
             other => other?,
         };
         let id = (conn.id() >> 56) & 0xff;
@@ -297,53 +315,61 @@ fn check_ids(
         if let Some(other) = seen.insert(id, address) {
             return Err(failed(format!("{other} and {address} are the same server, {id}")));
         }
-        if let Some(myid) = myid.filter(|myid| at == 0 && myid & 0xff != id) {
+        if let Some(myid) = myid.filter(|myid| index == 0 && myid & 0xff != id) {
             return Err(failed(format!(
                 "{address} is server {id}, but myid is {myid}; name this member first"
             )));
         }
     }
-    match members.iter().filter(|(_, told)| told.mode != ServerMode::Observer).count() {
-        named if named < voters => {
-            Err(failed(format!("--members has {named} of {voters} voters; name all members")))
-        }
-        _ => Ok(()),
+
+    let named = members.iter().filter(|(_, status)| status.mode != ServerMode::Observer).count();
+    if named < voters {
+        return Err(failed(format!("--members has {named} of {voters} voters; name all members")));
     }
+    Ok(())
 }
 
-fn wait(args: &InPlace, here: &str, failure: &str, holds: impl FnMut() -> bool) -> Result<()> {
-    match host::wait_for(Duration::from_secs(args.wait.into()), holds) {
-        true => Ok(()),
-        false => Err(failed(format!("{here} {failure} within {} s", args.wait))),
+fn wait(
+    args: &InPlace,
+    local_address: &str,
+    failure: &str,
+    condition: impl FnMut() -> bool,
+) -> Result<()> {
+    if host::wait_for(Duration::from_secs(args.wait.into()), condition) {
+        return Ok(());
     }
+    Err(failed(format!("{local_address} {failure} within {} s", args.wait)))
 }
 
-fn stop(ctx: &Context<'_>, args: &InPlace, member: &Member, undo: &mut Undo) -> Result<()> {
-    let here = &member.addresses[0];
-    say(ctx, &format!("stopping {here}"));
+fn stop(ctx: &Context<'_>, args: &InPlace, member: &CheckedMember, undo: &mut Undo) -> Result<()> {
+    let local_address = &member.addresses[0];
+    say(ctx, &format!("stopping {local_address}"));
     run_attached(Command::new("bash").args(["-c", &args.stop]), "the stop command")?;
-    steps::wait_closed(here, Duration::from_secs(args.wait.into()))?;
-    wait(args, here, "did not close its files", || !has_open_files(member))?;
+    steps::wait_closed(local_address, Duration::from_secs(args.wait.into()))?;
+    wait(args, local_address, "did not close its files", || !has_open_files(member))?;
     hand_over_data(ctx, args, member, undo)
 }
 
-fn start(ctx: &Context<'_>, args: &InPlace, member: &Member) -> Result<()> {
-    let here = &member.addresses[0];
+fn start(ctx: &Context<'_>, args: &InPlace, member: &CheckedMember) -> Result<()> {
+    let local_address = &member.addresses[0];
     run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
-    wait(args, here, "did not serve", || srvr(here).is_some())?;
-    srvr(here).map(|told| steps::check_program(member.target, here, told)).transpose()?;
+    wait(args, local_address, "did not serve", || srvr(local_address).is_some())?;
+    if let Some(status) = srvr(local_address) {
+        steps::check_program(member.target, local_address, status)?;
+    }
     member.admission.check(member.target)?;
+
     // It has caught up once it has all txns that any member had when it began to serve.
     let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
     let newest = zxids.max().unwrap_or_default();
     let mut mode = String::new();
-    wait(args, here, "did not catch up", || {
-        srvr(here).is_some_and(|state| {
+    wait(args, local_address, "did not catch up", || {
+        srvr(local_address).is_some_and(|state| {
             mode = state.mode.to_string();
             safe_to_stop::has(state.zxid.unwrap_or_default(), newest)
         })
     })?;
-    say(ctx, &format!("{here} serves ({mode})"));
+    say(ctx, &format!("{local_address} serves ({mode})"));
     Ok(())
 }
 
@@ -359,7 +385,7 @@ fn run_attached(command: &mut Command, name: &str) -> Result<()> {
 
 /// Whether a process has a txn log or zk-agent's lock open. Apache's server closes its port before
 /// it has written everything. Always false on a host without `fuser`.
-fn has_open_files(member: &Member) -> bool {
+fn has_open_files(member: &CheckedMember) -> bool {
     let logs = [&member.data, &member.log].map(|dir| steps::log_files(&dir.join("version-2")));
     let mut files: Vec<PathBuf> = logs.into_iter().flatten().flatten().collect();
     files.push(member.data.join("zk-agent/lock"));
@@ -372,16 +398,19 @@ fn has_open_files(member: &Member) -> bool {
 fn hand_over_data(
     ctx: &Context<'_>,
     args: &InPlace,
-    member: &Member,
+    member: &CheckedMember,
     undo: &mut Undo,
 ) -> Result<()> {
     match args.direction {
         // Files of an earlier migration are older than Apache's, which zk-agent reads in place.
         Direction::ToZkAgent => {
             // Apache's server does not need them back.
-            let (stamp, undo) = (steps::stamp(), &mut Undo::default());
-            let old = [&member.data, &member.log].map(|dir| dir.join("zk-agent"));
-            old.iter().try_for_each(|path| steps::move_aside(ctx, path, &stamp, undo))
+            let mut undo = Undo::default();
+            let stamp = steps::stamp();
+            for dir in [&member.data, &member.log] {
+                steps::move_aside(ctx, &dir.join("zk-agent"), &stamp, &mut undo)?;
+            }
+            Ok(())
         }
         Direction::ToApache => {
             let export = steps::export_command(&member.agent, &args.config, args.extended_types);

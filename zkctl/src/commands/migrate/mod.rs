@@ -51,31 +51,33 @@ pub enum MigrateCommand {
 }
 
 /// Apache's server, whose unit the command `stop` may name.
-fn apaches(conf: &Path, stop: Option<&str>) -> Result<Source> {
+fn find_zookeeper(conf: &Path, stop: Option<&str>) -> Result<Source> {
     let stop = stop.unwrap_or(steps::STOP_APACHE);
     Source::read(&Search { conf, program: Program::Apache, address: None, stop }).map_err(unchanged)
 }
 
-fn planned(source: &Source, args: &From) -> Result<Plan> {
-    let ours = &args.ours;
-    let places = Destination { data: ours.data_dir.clone(), dynamic: source.dynamic_to(&ours.to) };
-    let waived = Waived { options: args.options_taken, certificates: ours.force };
-    let mut plan = source.plan(&agent()?, Some(&places), waived)?;
+fn build_plan(source: &Source, args: &From) -> Result<Plan> {
+    let common = &args.ours;
+    let destination =
+        Destination { data: common.data_dir.clone(), dynamic: source.dynamic_to(&common.to) };
+    let waived = Waived { options: args.options_taken, certificates: common.force };
+    let mut plan = source.plan(&agent()?, Some(&destination), waived)?;
     if !source.found.runs && !args.options_taken {
-        let has = plan.wanted().settings;
-        let why = "Apache's server had it as a Java option, and is stopped now; start it as before, or \
-                   write the key into zoo.cfg, or add --options-taken";
-        let lost = steps::former_options(&ours.to).into_iter().filter(|key| !has.contains_key(key));
-        plan.rows.extend(lost.map(|key| Row::new(&key, "", Disposition::Unknown, why)));
+        let actual = plan.wanted().settings;
+        let reason = "Apache's server had it as a Java option, and is stopped now; start it as \
+                      before, or write the key into zoo.cfg, or add --options-taken";
+        let lost =
+            steps::former_options(&common.to).into_iter().filter(|key| !actual.contains_key(key));
+        plan.rows.extend(lost.map(|key| Row::new(&key, "", Disposition::Unknown, reason)));
     }
-    match Reader::find(&ours.data_dir, ours.start.is_none(), &source.data) {
+    match Reader::find(&common.data_dir, common.start.is_none(), &source.data) {
         Some(reader) => files::check(&mut plan, &source.found, &reader)?,
         None => eprintln!("zkctl: run it as root to see whether zk-agent can read all files"),
     }
     Ok(plan)
 }
 
-fn show(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
+fn print_plan(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
     let rows = plan.rows.iter().map(|row| {
         let or_null = |text: &str| if text.is_empty() { Value::Null } else { json!(text) };
         // People share this table when they ask for help.
@@ -89,163 +91,181 @@ fn show(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
 }
 
 /// Requires `--yes` or a confirmation on the terminal.
-fn confirmed(ours: &Common, question: &str) -> Result<()> {
-    if ours.yes || host::confirmed(question)? {
+fn confirm(common: &Common, question: &str) -> Result<()> {
+    if common.yes || host::confirmed(question)? {
         return Ok(());
     }
     Err(Failure::new(exit::UNCONFIRMED, "migrate: nothing was changed; add --yes to proceed"))
 }
 
 /// In an ensemble the other members must keep a quorum while this one is down.
-fn may_stop(ctx: &Context<'_>, address: &str, ours: &Common) -> Result<()> {
-    if ours.force {
+fn check_safe_to_stop(ctx: &Context<'_>, address: &str, common: &Common) -> Result<()> {
+    if common.force {
         return Ok(());
     }
     let (safe, reason) = crate::commands::safe_to_stop::of_server(ctx, address)?;
     if safe {
         return Ok(());
     }
-    let what = format!("migrate: {address} may not be stopped now: {reason}; wait, or add --force");
-    Err(Failure::new(exit::NO, what))
+    let message =
+        format!("migrate: {address} may not be stopped now: {reason}; wait, or add --force");
+    Err(Failure::new(exit::NO, message))
 }
 
 fn unchanged(refusal: Failure) -> Failure {
     Failure::new(refusal.exit, format!("migrate: {refusal}; nothing was changed"))
 }
 
-fn from(ctx: &mut Context<'_>, args: &From) -> Result<()> {
-    let ours = &args.ours;
-    let source = apaches(&args.conf, ours.stop.as_deref())?;
-    let mut plan = planned(&source, args)?;
-    let mut admission = source.admission(ctx, &ours.to);
+fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
+    let common = &args.ours;
+    let source = find_zookeeper(&args.conf, common.stop.as_deref())?;
+    let mut plan = build_plan(&source, args)?;
+    let mut admission = source.admission(ctx, &common.to);
     // Not if options are unknown: then that is the cause.
-    if let (Err(why), false) =
-        (admission.anonymous.check_settings(&plan.wanted().settings), plan.stops())
+    if !plan.stops()
+        && let Err(reason) = admission.anonymous.check_settings(&plan.wanted().settings)
     {
-        plan.rows.push(Row::new("zoo.cfg", "", Disposition::Unsupported, why));
+        plan.rows.push(Row::new("zoo.cfg", "", Disposition::Unsupported, reason));
     }
-    show(ctx, &plan)?;
+    print_plan(ctx, &plan)?;
     for remark in source.remarks() {
         eprintln!("zkctl: {remark}");
     }
+
     let before = source.srvr();
     if !ctx.printer.json() {
         match &before {
-            Some(told) => eprintln!("zkctl: {} serves now ({})", source.address, told.mode),
+            Some(status) => eprintln!("zkctl: {} serves now ({})", source.address, status.mode),
             None => eprintln!("zkctl: {} does not serve now", source.address),
         }
     }
+
     if plan.stops() {
-        let what =
+        let message =
             "migrate: the table has rows that are unsupported or unreadable; nothing was changed";
-        return Err(Failure::new(exit::NO, what));
+        return Err(Failure::new(exit::NO, message));
     }
-    if let Some(told) = before.as_ref().filter(|_| !ours.force) {
-        told.check_release(&source.address).map_err(unchanged)?;
+    if !common.force
+        && let Some(status) = &before
+    {
+        status.check_release(&source.address).map_err(unchanged)?;
     }
     // Before the first migration zk-agent may have served on its own, as the package starts it.
-    if steps::origin(&ours.to).is_ok() {
-        steps::both(&source, ours)?
-            .check_is_behind(Program::ZkAgent, before.as_ref().map(|told| told.program))
+    if steps::origin(&common.to).is_ok() {
+        steps::both(&source, common)?
+            .check_is_behind(Program::ZkAgent, before.as_ref().map(|status| status.program))
             .map_err(unchanged)?;
     }
-    if ours.dry_run {
+    if common.dry_run {
         return Ok(());
     }
+
     source.may_be_asked(ctx)?;
-    confirmed(ours, &format!("stop {} and start zk-agent in its place?", source.address))?;
+    confirm(common, &format!("stop {} and start zk-agent in its place?", source.address))?;
     if before.is_some() {
-        may_stop(ctx, &source.address, ours)?;
+        check_safe_to_stop(ctx, &source.address, common)?;
     }
     let copied = steps::forth(ctx, &source, &plan, args)?;
     admission.wanted = (source.unknown.is_none()).then(|| plan.wanted());
-    steps::finish(ctx, &source, ours, copied, &admission, before.as_ref())?;
-    let places = format!("--to {} --data-dir {}", ours.to.display(), ours.data_dir.display());
-    steps::say(ctx, &format!("the way back: zkctl migrate back-to-zookeeper {places}"));
+    steps::finish(ctx, &source, common, copied, &admission, before.as_ref())?;
+    let destination =
+        format!("--to {} --data-dir {}", common.to.display(), common.data_dir.display());
+    steps::say(ctx, &format!("the way back: zkctl migrate back-to-zookeeper {destination}"));
     Ok(())
 }
 
 /// The settings of zk-agent that Apache's server must have too: they may have changed since the migration.
 /// A start command may add options, so only without one is a difference known beforehand.
-fn wanted_back(apaches: &Source, ours: &Common) -> Result<Option<Wanted>> {
-    let search = Search { conf: &ours.to, program: Program::ZkAgent, address: None, stop: "" };
+fn required_for_rollback(zookeeper: &Source, common: &Common) -> Result<Option<Wanted>> {
+    let search = Search { conf: &common.to, program: Program::ZkAgent, address: None, stop: "" };
     let agent = Source::read(&search).map_err(|failure| {
         unchanged(Failure::new(failure.exit, format!("{failure}, or add --options-taken")))
     })?;
     let settings = agent.found.in_force(Program::ZkAgent);
     // Each program has directories of its own, and Apache's admin port has other rules.
-    let is_own = |key: &&String| {
+    let is_program_specific = |key: &&String| {
         key.starts_with("admin.")
-            || keys::find(key).is_some_and(|it| it.decides == Some(Decides::Data))
+            || keys::find(key).is_some_and(|row| row.decides == Some(Decides::Data))
     };
-    let wanted = Wanted { idle: settings.keys().filter(is_own).cloned().collect(), settings };
-    let has = apaches.found.in_force(Program::Apache);
+    let wanted =
+        Wanted { idle: settings.keys().filter(is_program_specific).cloned().collect(), settings };
+
+    let actual = zookeeper.found.in_force(Program::Apache);
     // A start command has had the former options before, and probably has them still.
-    let former = if ours.start.is_some() { steps::former_options(&ours.to) } else { Vec::new() };
-    let usual: Vec<_> = former.into_iter().filter(|key| !has.contains_key(key)).collect();
-    if !usual.is_empty() {
-        eprintln!("zkctl: --start must set these as Java options again: {}", usual.join(", "));
+    let former =
+        if common.start.is_some() { steps::former_options(&common.to) } else { Vec::new() };
+    let expected_options: Vec<_> =
+        former.into_iter().filter(|key| !actual.contains_key(key)).collect();
+    if !expected_options.is_empty() {
+        eprintln!(
+            "zkctl: --start must set these as Java options again: {}",
+            expected_options.join(", ")
+        );
     }
-    let changed =
-        Wanted { idle: wanted.idle.iter().cloned().chain(usual).collect(), ..wanted.clone() };
-    if let Some(pairs) = changed.other_admission(Program::Apache, &has) {
-        let what = format!(
+    let changed = Wanted {
+        idle: wanted.idle.iter().cloned().chain(expected_options).collect(),
+        ..wanted.clone()
+    };
+    if let Some(pairs) = changed.other_admission(Program::Apache, &actual) {
+        let message = format!(
             "Apache's server would admit other clients than zk-agent: its files have {pairs}; \
              correct them, or add --options-taken"
         );
-        match ours.start {
-            None => return Err(unchanged(Failure::new(exit::NO, what))),
-            Some(_) => eprintln!("zkctl: unless --start gives these options, {what}"),
+        match common.start {
+            None => return Err(unchanged(Failure::new(exit::NO, message))),
+            Some(_) => eprintln!("zkctl: unless --start gives these options, {message}"),
         }
     }
     // Without the rights to read the process of zk-agent, that of Apache's server will not show either.
     Ok(agent.unknown.is_none().then_some(wanted))
 }
 
-fn warn_about_fips_mode(zookeeper: &Source, ours: &Common) {
+fn warn_about_fips_mode(zookeeper: &Source, common: &Common) {
     // Later steps report an unreadable configuration file.
-    let file = std::fs::read(&ours.to).ok().and_then(|bytes| Document::parse(&bytes).ok());
+    let file = std::fs::read(&common.to).ok().and_then(|bytes| Document::parse(&bytes).ok());
     let agent = Found { file: file.unwrap_or_default(), ..Found::default() };
-    let start_command = ours.start.as_deref().unwrap_or_default();
+    let start_command = common.start.as_deref().unwrap_or_default();
     if let Some(warning) = fips::warning(&agent, &zookeeper.found, start_command) {
         eprintln!("zkctl: {warning}");
     }
 }
 
-fn back(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
-    let ours = &args.ours;
-    let conf = steps::origin(&ours.to)?;
-    let source = apaches(&conf, None)?;
+fn back_to_zookeeper(ctx: &mut Context<'_>, args: &Back) -> Result<()> {
+    let common = &args.ours;
+    let conf = steps::origin(&common.to)?;
+    let source = find_zookeeper(&conf, None)?;
     let before = source.srvr();
-    steps::both(&source, ours)?
-        .check_is_behind(Program::Apache, before.as_ref().map(|told| told.program))
+    steps::both(&source, common)?
+        .check_is_behind(Program::Apache, before.as_ref().map(|status| status.program))
         .map_err(unchanged)?;
-    warn_about_fips_mode(&source, ours);
-    let wanted = if args.options_taken { None } else { wanted_back(&source, ours)? };
+    warn_about_fips_mode(&source, common);
+    let wanted = if args.options_taken { None } else { required_for_rollback(&source, common)? };
+
     let aside = source.data.join("version-2");
     let rows = vec![
-        vec![json!("export"), json!(ours.data_dir), json!(aside)],
+        vec![json!("export"), json!(common.data_dir), json!(aside)],
         vec![json!("moved aside"), json!(aside), json!(format!("{}.DATE", aside.display()))],
     ];
     ctx.printer.rows(&["what", "from", "to"], rows)?;
     ctx.printer.flush()?;
-    if ours.dry_run {
+    if common.dry_run {
         return Ok(());
     }
+
     source.may_be_asked(ctx)?;
-    confirmed(ours, &format!("stop zk-agent and start {} again?", conf.display()))?;
+    confirm(common, &format!("stop zk-agent and start {} again?", conf.display()))?;
     if before.is_some() {
-        may_stop(ctx, &source.address, ours)?;
+        check_safe_to_stop(ctx, &source.address, common)?;
     }
     let admission = Admission { wanted, ..source.admission(ctx, &conf) };
     let exported = steps::back(ctx, &source, args)?;
-    steps::finish(ctx, &source, ours, exported, &admission, before.as_ref())
+    steps::finish(ctx, &source, common, exported, &admission, before.as_ref())
 }
 
 pub fn run(ctx: &mut Context<'_>, command: &MigrateCommand) -> Result<()> {
     match command {
-        MigrateCommand::FromZookeeper(args) => from(ctx, args),
-        MigrateCommand::BackToZookeeper(args) => back(ctx, args),
+        MigrateCommand::FromZookeeper(args) => from_zookeeper(ctx, args),
+        MigrateCommand::BackToZookeeper(args) => back_to_zookeeper(ctx, args),
         MigrateCommand::InPlace(args) => in_place::run(ctx, args),
     }
 }

@@ -39,11 +39,11 @@ pub struct Both {
 
 impl Both {
     /// Takes the zk-agent program, and each server's dataDir and dataLogDir.
-    pub fn new(agent: &Path, ours: [&Path; 2], apaches: [&Path; 2]) -> Both {
+    pub fn new(agent: &Path, agent_dirs: [&Path; 2], zookeeper_dirs: [&Path; 2]) -> Both {
         Both {
             agent: agent.to_owned(),
-            ours: ours.map(|dir| dir.join("zk-agent")),
-            apaches: apaches.map(|dir| dir.join("version-2")),
+            ours: agent_dirs.map(|dir| dir.join("zk-agent")),
+            apaches: zookeeper_dirs.map(|dir| dir.join("version-2")),
         }
     }
 
@@ -62,13 +62,13 @@ impl Both {
 
     /// Whether the other program's files lack txns that this one has logged.
     pub fn is_ahead(&self, program: Program) -> bool {
-        let written = |program| {
+        let last_modified = |program| {
             self.files(program, "log")
                 .chain(self.files(program, "snapshot"))
-                .map(|file| file.1)
+                .map(|(_, modified)| modified)
                 .max()
         };
-        written(program) > written(program.other()) && self.has_logged(program)
+        last_modified(program) > last_modified(program.other()) && self.has_logged(program)
     }
 
     fn has_logged(&self, program: Program) -> bool {
@@ -80,6 +80,7 @@ impl Both {
             };
             return zxids("log.").max() > zxids("snapshot.").min();
         }
+
         let mut log = Command::new(&self.agent);
         log.arg("log").arg(&self.ours[1]).stdout(Stdio::piped()).stderr(Stdio::null());
         let Ok(mut child) = log.spawn() else { return true };
@@ -96,25 +97,27 @@ impl Both {
         if !self.is_ahead(target) {
             return Ok(());
         }
-        let what = format!(
+        let message = format!(
             "{} has the newest data already; start it as it is, or move {} away to give that up",
             target.name(),
             self.folders(target)[1].display()
         );
-        Err(Failure::new(exit::NO, what))
+        Err(Failure::new(exit::NO, message))
     }
 
     /// What to tell the operator after a failed start of `target`; `None` if the other program may be
     /// started again.
-    pub fn warning(&self, target: Program, runs: bool) -> Option<String> {
-        let state = match (self.is_ahead(target), runs) {
+    pub fn warning(&self, target: Program, is_running: bool) -> Option<String> {
+        let state = match (self.is_ahead(target), is_running) {
             (true, _) => "has the newest data",
             (false, true) => "runs, and has the newest data from its first write on",
             (false, false) => return None,
         };
-        let (new, old) = (target.name(), target.other().name());
+        let new = target.name();
+        let old = target.other().name();
         Some(format!(
-            "{new} {state}: do not start {old} on its old files, migrate back instead, while {new} runs as it should"
+            "{new} {state}: do not start {old} on its old files, migrate back instead, while \
+             {new} runs as it should"
         ))
     }
 }

@@ -18,17 +18,18 @@ use crate::base::failure::Result;
 use crate::base::zoo_cfg::DYNAMIC;
 
 /// Prefixes of the properties by which Java itself refuses clients, and for which there is no key.
-const JAVA_REFUSES: &[&str] = &[
+const JAVA_SECURITY_PREFIXES: &[&str] = &[
     "java.security.properties",
     "jdk.tls.server.protocols",
     "jdk.tls.server.cipherSuites",
     "com.sun.net.ssl.checkRevocation",
 ];
 
-const OF_JAVA: &str = "a matter of the Java virtual machine";
+const JVM_ONLY_REMARK: &str = "a matter of the Java virtual machine";
 
 /// Prefixes of the logging properties that Apache's start script sets.
-const LOGS: &[&str] = &["log.", "root.logger", "console.", "tracelog.", "jmx.", "logback."];
+const LOGGING_PREFIXES: &[&str] =
+    &["log.", "root.logger", "console.", "tracelog.", "jmx.", "logback."];
 
 /// What becomes of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,8 +84,13 @@ impl Row {
 
     /// The key in zk-agent's file, if the row has one.
     pub fn new_key(&self) -> Option<&str> {
-        let key = self.key.strip_prefix("-D").map_or(Some(self.key.as_str()), key_of_option);
-        key.filter(|_| self.disposition != Disposition::Ignored)
+        if self.disposition == Disposition::Ignored {
+            return None;
+        }
+        match self.key.strip_prefix("-D") {
+            Some(property) => key_of_option(property),
+            None => Some(self.key.as_str()),
+        }
     }
 
     /// Whether it stops the migration.
@@ -128,23 +134,24 @@ impl Plan {
     pub fn mark(&mut self, key: &str, disposition: Disposition, remark: &str) {
         match self.rows.iter_mut().find(|row| row.new_key() == Some(key)) {
             Some(row) if !row.stops() => {
-                (row.disposition, row.remark) = (disposition, remark.to_owned())
+                row.disposition = disposition;
+                row.remark = remark.to_owned();
             }
             Some(row) if row.remark == remark || disposition < Disposition::Unreadable => {}
             _ => self.rows.push(Row::new(key, "", disposition, remark)),
         }
     }
 
-    fn add_keys(&mut self, found: &Found, places: Option<&Destination>) {
+    fn add_keys(&mut self, found: &Found, destination: Option<&Destination>) {
         for (key, value) in found.keys() {
-            let whole = found.completed(key, &value);
-            let (disposition, new, remark) = match (key, places) {
+            let resolved = found.completed(key, &value);
+            let (disposition, new, remark) = match (key, destination) {
                 (DYNAMIC, _) if found.dynamic.is_none() => {
                     // Without the member list the server would start standalone and accept its own
                     // writes.
-                    let why = "no such file, neither beside zoo.cfg nor in the folder above; write \
-                               its whole path into zoo.cfg";
-                    (Disposition::Unsupported, None, why.to_owned())
+                    let reason = "no such file, neither beside zoo.cfg nor in the folder above; \
+                                  write its whole path into zoo.cfg";
+                    (Disposition::Unsupported, None, reason.to_owned())
                 }
                 (DYNAMIC, Some(Destination { dynamic: Some(path), .. }))
                 | ("dataDir", Some(Destination { data: path, .. })) => (
@@ -161,22 +168,24 @@ impl Plan {
                     (Disposition::Ignored, None, format!("Apache's server reads -D{key} instead"))
                 }
                 _ if apache_passes_over(key) && decides(key) && found.runs && !value.is_empty() => {
-                    let why = "the running server does not read this key, and zk-agent would admit others \
-                               by it; remove it, and add it after the migration";
-                    (Disposition::Unsupported, None, why.to_owned())
+                    let reason = "the running server does not read this key, and zk-agent would \
+                                  admit others by it; remove it, and add it after the migration";
+                    (Disposition::Unsupported, None, reason.to_owned())
                 }
                 _ if apache_passes_over(key) => {
-                    let what = "it takes effect; Apache's server does not read it from zoo.cfg";
-                    (Disposition::Changed, Some(whole), what.to_owned())
+                    let message = "it takes effect; Apache's server does not read it from zoo.cfg";
+                    (Disposition::Changed, Some(resolved), message.to_owned())
                 }
-                _ if whole != value => (Disposition::Renamed, Some(whole.clone()), whole),
-                _ => (Disposition::Kept, Some(whole), String::new()),
+                _ if resolved != value => (Disposition::Renamed, Some(resolved.clone()), resolved),
+                _ => (Disposition::Kept, Some(resolved), String::new()),
             };
-            let is_repeated = found.file.entries().filter(|(own, _)| *own == key).count() > 1;
+
+            let is_repeated =
+                found.file.entries().filter(|(existing, _)| *existing == key).count() > 1;
             match new {
                 Some(new) if new != value || is_repeated => self.file.set(key, &new),
                 Some(_) => {}
-                None => self.file.remove(|own| own == key),
+                None => self.file.remove(|existing| existing == key),
             }
             self.rows.push(Row::new(key, &value, disposition, remark));
         }
@@ -185,23 +194,28 @@ impl Plan {
     /// Turns Java properties into keys.
     fn add_options(&mut self, found: &Found) {
         for (name, value) in &found.properties {
-            let is_of_log = |key: &&str| LOGS.iter().any(|start| key.starts_with(start));
-            let refuses = JAVA_REFUSES.iter().any(|it| name.starts_with(it)) && value != "false";
+            let is_logging =
+                |key: &&str| LOGGING_PREFIXES.iter().any(|start| key.starts_with(start));
+            let affects_access =
+                JAVA_SECURITY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+                    && value != "false";
             let (disposition, remark) = match (key_of_option(name), found.scripts.doubt(value)) {
-                (None, _) if refuses => {
-                    let why = "Java decides by it who is let in, and there is no such key; set what it does \
-                               in zoo.cfg or krb5.conf, then add --options-taken";
-                    (Disposition::Unknown, why.to_owned())
+                (None, _) if affects_access => {
+                    let reason = "Java decides by it who is let in, and there is no such key; set \
+                                  what it does in zoo.cfg or krb5.conf, then add --options-taken";
+                    (Disposition::Unknown, reason.to_owned())
                 }
                 (None, _) if name.starts_with("zookeeper.") => {
                     (Disposition::Ignored, "Apache's server does not read this option".to_owned())
                 }
-                (None, _) => (Disposition::Ignored, OF_JAVA.to_owned()),
-                (Some(key), _) if is_of_log(&key) => (Disposition::Ignored, OF_JAVA.to_owned()),
-                (Some(key), _) if self.file.entries().any(|(own, _)| own == key) => {
+                (None, _) => (Disposition::Ignored, JVM_ONLY_REMARK.to_owned()),
+                (Some(key), _) if is_logging(&key) => {
+                    (Disposition::Ignored, JVM_ONLY_REMARK.to_owned())
+                }
+                (Some(key), _) if self.file.entries().any(|(existing, _)| existing == key) => {
                     (Disposition::Ignored, format!("zoo.cfg sets {key}"))
                 }
-                (Some(_), Some(doubt)) => (Disposition::Unknown, doubt.to_string()),
+                (Some(_), Some(unresolved)) => (Disposition::Unknown, unresolved.to_string()),
                 (Some(key), None) => {
                     self.file.set(key, &found.completed(key, value));
                     (Disposition::Renamed, format!("{key} in zoo.cfg"))
@@ -212,6 +226,7 @@ impl Plan {
             let shown = if is_known { found.scripts.shown(value) } else { String::new() };
             self.rows.push(Row::new(&format!("-D{name}"), &shown, disposition, remark));
         }
+
         for option in &found.options {
             let shown = found.scripts.shown(option);
             let key = if is_secret(&shown) {
@@ -221,9 +236,11 @@ impl Plan {
             };
             // An unresolved word may expand to any option, and an unresolved -D to any property.
             let may_set = !option.starts_with('-') || option.starts_with("-D");
-            self.rows.push(match found.scripts.doubt(option).filter(|_| may_set) {
-                Some(doubt) => Row::new(key, "", Disposition::Unknown, doubt.to_string()),
-                None => Row::new(key, "", Disposition::Ignored, OF_JAVA),
+            self.rows.push(match found.scripts.doubt(option) {
+                Some(unresolved) if may_set => {
+                    Row::new(key, "", Disposition::Unknown, unresolved.to_string())
+                }
+                _ => Row::new(key, "", Disposition::Ignored, JVM_ONLY_REMARK),
             });
         }
     }
@@ -232,26 +249,27 @@ impl Plan {
     fn drop_refused(&mut self, check: &mut Checker<'_>) -> Result<Vec<(String, String)>> {
         let mut file = self.file.clone();
         loop {
-            let (number, why) = match check(&file)? {
+            let (line_number, reason) = match check(&file)? {
                 Verdict::Taken(warnings) => return Ok(warnings),
-                Verdict::Refused(number, why) => (number, why),
+                Verdict::Refused(line_number, reason) => (line_number, reason),
             };
             let entries = zk_wire::properties::parse_bytes(&file.bytes()).unwrap_or_default();
-            let Some(entry) = entries.into_iter().find(|entry| entry.line == number) else {
-                self.rows.push(Row::new("zoo.cfg", "", Disposition::Unsupported, why));
+            let Some(entry) = entries.into_iter().find(|entry| entry.line == line_number) else {
+                self.rows.push(Row::new("zoo.cfg", "", Disposition::Unsupported, reason));
                 return Ok(Vec::new());
             };
+
             let is_option =
                 |row: &Row| row.key.starts_with("-D") && row.new_key() == Some(&entry.key);
             if self.rows.iter().any(is_option) && !decides(&entry.key) {
                 self.mark(
                     &entry.key,
                     Disposition::Unknown,
-                    &format!("{why}, or add --options-taken to drop it"),
+                    &format!("{reason}, or add --options-taken to drop it"),
                 );
                 self.file.remove(|key| key == entry.key);
             } else {
-                self.mark(&entry.key, Disposition::Unsupported, &why);
+                self.mark(&entry.key, Disposition::Unsupported, &reason);
             }
             file.remove(|key| key == entry.key);
         }
@@ -269,7 +287,9 @@ impl Plan {
         } else if kind != WarningKind::Advice {
             self.mark(key, Disposition::Ignored, text);
             // The keys of Java are carried over in any case: what they name decides on identities.
-            self.idle.extend((!key.starts_with("java.security.")).then(|| key.to_owned()));
+            if !key.starts_with("java.security.") {
+                self.idle.insert(key.to_owned());
+            }
         } else if key.ends_with("ciphersuites") || key.ends_with("enabledProtocols") {
             self.mark(key, Disposition::Changed, text);
         } else if let Some(row) = self.rows.iter().find(|row| row.new_key() == Some(key)) {
@@ -290,15 +310,19 @@ pub struct Destination {
 }
 
 /// Makes a plan. Without `places` the data stays where it is.
-pub fn plan(found: &Found, places: Option<&Destination>, check: &mut Checker<'_>) -> Result<Plan> {
+pub fn plan(
+    found: &Found,
+    destination: Option<&Destination>,
+    check: &mut Checker<'_>,
+) -> Result<Plan> {
     let mut plan = Plan { file: found.file.clone(), ..Plan::default() };
-    plan.add_keys(found, places);
+    plan.add_keys(found, destination);
     plan.add_options(found);
     for (key, text) in plan.drop_refused(check)? {
         plan.add_warning(&key, &text);
     }
-    for (key, what) in changes::of(&found.in_force(Program::Apache)) {
-        plan.mark(key, Disposition::Changed, what);
+    for (key, message) in changes::of(&found.in_force(Program::Apache)) {
+        plan.mark(key, Disposition::Changed, message);
     }
     Ok(plan)
 }
@@ -354,21 +378,21 @@ mod tests {
     #[test]
     fn each_key_has_a_fate() {
         let found = stopped(CONFIG, ENVIRONMENT);
-        let places = Destination { data: "/new".into(), dynamic: None };
-        let mut asked = 0;
-        let plan = plan(&found, Some(&places), &mut |file| {
+        let destination = Destination { data: "/new".into(), dynamic: None };
+        let mut check_count = 0;
+        let plan = plan(&found, Some(&destination), &mut |file| {
             let text = String::from_utf8(file.bytes()).unwrap();
-            asked += 1;
-            let at = text.lines().position(|line| line.starts_with("sslQuorum"));
-            Ok(match at {
-                Some(at) => Verdict::Refused(at + 1, "sslQuorum=true: later".to_owned()),
+            check_count += 1;
+            let index = text.lines().position(|line| line.starts_with("sslQuorum"));
+            Ok(match index {
+                Some(index) => Verdict::Refused(index + 1, "sslQuorum=true: later".to_owned()),
                 None => Verdict::Taken(vec![("bogus".to_owned(), "has no effect".to_owned())]),
             })
         })
         .unwrap();
-        assert_eq!(asked, 2);
+        assert_eq!(check_count, 2);
         assert!(plan.stops());
-        let fates = [
+        let expected = [
             ("tickTime", Disposition::Kept),
             ("dataDir", Disposition::Renamed),
             ("dataLogDir", Disposition::Renamed),
@@ -380,7 +404,7 @@ mod tests {
             ("-Dzookeeper.skipACL", Disposition::Renamed),
             ("-Djute.maxbuffer", Disposition::Renamed),
         ];
-        for (key, wanted) in fates {
+        for (key, wanted) in expected {
             assert_eq!(disposition(&plan, key).disposition, wanted, "{key}");
         }
         assert_eq!(
@@ -398,15 +422,15 @@ mod tests {
             "JVMFLAGS=\"-Dzookeeper.ssl.keyStore.location=/k -Djava.security.krb5.conf=/r \
                  -Djava.security.auth.login.config=/j\"",
         );
-        let places = Destination { data: "/new".into(), dynamic: None };
+        let destination = Destination { data: "/new".into(), dynamic: None };
         let warnings = [
             ("ssl.quorum.keyStore.location", "has no effect yet: TLS between servers comes later"),
             ("authProvider.1", "has no effect: this class is not known here"),
             ("ssl.sslProvider", "has no effect: a matter of the Java virtual machine"),
         ];
         let warnings = warnings.map(|(key, text)| (key.to_owned(), text.to_owned())).to_vec();
-        let plan =
-            plan(&found, Some(&places), &mut |_| Ok(Verdict::Taken(warnings.clone()))).unwrap();
+        let plan = plan(&found, Some(&destination), &mut |_| Ok(Verdict::Taken(warnings.clone())))
+            .unwrap();
         for (key, wanted) in [
             ("ssl.quorum.keyStore.location", Disposition::Unsupported),
             ("authProvider.1", Disposition::Unsupported),
@@ -431,8 +455,9 @@ mod tests {
         let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
         let found = stopped(config, flags);
-        let places = Destination { data: "/new".into(), dynamic: None };
-        let plan = plan(&found, Some(&places), &mut |_| Ok(Verdict::Taken(Vec::new()))).unwrap();
+        let destination = Destination { data: "/new".into(), dynamic: None };
+        let plan =
+            plan(&found, Some(&destination), &mut |_| Ok(Verdict::Taken(Vec::new()))).unwrap();
         assert_eq!(disposition(&plan, "-Xmx$HEAP").disposition, Disposition::Ignored);
         assert_eq!(disposition(&plan, "-Dfoo").disposition, Disposition::Ignored);
         let size = disposition(&plan, "-Djute.maxbuffer");
@@ -448,7 +473,7 @@ mod tests {
         let file = Path::new("/t/zoo.cfg");
         let error = "zk-agent: /t/zoo.cfg:3: tickTime=x: not a number; give ms";
         match judgement(file, 78, "", error) {
-            Verdict::Refused(3, why) => assert_eq!(why, "tickTime=x: not a number; give ms"),
+            Verdict::Refused(3, reason) => assert_eq!(reason, "tickTime=x: not a number; give ms"),
             _ => panic!("{error}"),
         }
         let out = "tickTime=1\n# warning: /t/zoo.cfg:4: bogus: has no effect: it is like no key\n";
@@ -463,8 +488,9 @@ mod tests {
 
     #[test]
     fn only_what_apaches_server_reads_is_carried_over() {
-        let options = "-Dzookeeper.portUnification=true -Dzookeeper.dataLogDir=/x -Djute.maxbuffer=99 \
-                       -Dcom.sun.net.ssl.checkRevocation=true -Dznode.container.maxPerMinute=5";
+        let options = "-Dzookeeper.portUnification=true -Dzookeeper.dataLogDir=/x \
+                       -Djute.maxbuffer=99 -Dcom.sun.net.ssl.checkRevocation=true \
+                       -Dznode.container.maxPerMinute=5";
         let found = found("dataDir=d\njute.maxbuffer=77\nsasl.users=/u\n", options);
         let plan = plan(&found, None, &mut |_| Ok(Verdict::Taken(Vec::new()))).unwrap();
         let wanted = "dataDir=/srv/d\njute.maxbuffer=99\nznode.container.maxPerMinute=5\n";

@@ -15,11 +15,12 @@ use crate::base::failure::Result;
 use crate::base::host::of_file;
 
 /// The prefix of the main classes of Apache's server; the next argument is the path of zoo.cfg.
-const SERVER: &str = "org.apache.zookeeper.server.";
+const MAIN_CLASS_PREFIX: &str = "org.apache.zookeeper.server.";
 
 /// Options of Java whose value is the next word.
-const WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --add-opens --add-exports \
-    --add-modules --add-reads --limit-modules --patch-module --upgrade-module-path";
+const OPTIONS_WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --add-opens \
+                                  --add-exports --add-modules --add-reads --limit-modules \
+                                  --patch-module --upgrade-module-path";
 
 /// A process of either server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,35 +38,40 @@ pub struct Running {
 impl Running {
     /// The server that listens at an address of this host, or else the one that was started with `conf`.
     ///
-    /// # Errors
-    /// If there is one, and its options cannot be read.
+    /// Fails if a server is found but its options cannot be read.
     pub fn find(conf: &Path, address: &str) -> Result<Option<Running>> {
         let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
         let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        let servers: Vec<Process> = ids.filter_map(Process::of_server).collect();
+        let servers: Vec<CandidateProcess> = ids.filter_map(CandidateProcess::of_server).collect();
         let sockets = listeners(address);
-        let listens = servers.iter().find(|it| it.holds(&sockets));
+        let by_socket = servers.iter().find(|process| process.holds(&sockets));
         // A wrapper such as sudo has the same words, and comes before its child.
-        let by_file =
-            || servers.iter().rfind(|it| it.conf().is_some_and(|own| is_same(&own, conf)));
-        listens.or_else(by_file).map(Process::read).transpose()
+        let by_file = || {
+            servers
+                .iter()
+                .rfind(|process| process.conf().is_some_and(|path| is_same_file(&path, conf)))
+        };
+        by_socket.or_else(by_file).map(CandidateProcess::read).transpose()
     }
 
     /// The zoo.cfg of the process, if that is another file than `conf`.
     pub fn other_conf(&self, conf: &Path) -> Option<PathBuf> {
         let own = self.conf.as_ref()?;
-        (!is_same(&seen_by(self.pid, own), conf)).then(|| self.folder.join(own))
+        (!is_same_file(&resolve_for_process(self.pid, own), conf)).then(|| self.folder.join(own))
     }
 }
 
-fn is_same(one: &Path, other: &Path) -> bool {
+fn is_same_file(one: &Path, other: &Path) -> bool {
     let id = |path: &Path| path.metadata().ok().map(|meta| (meta.dev(), meta.ino()));
     id(one).is_some_and(|one| Some(one) == id(other))
 }
 
 /// The file that a process means by a path, also in a container.
-fn seen_by(pid: u32, path: &Path) -> PathBuf {
-    let (start, rest) = path.strip_prefix("/").map_or(("cwd", path), |rest| ("root", rest));
+fn resolve_for_process(pid: u32, path: &Path) -> PathBuf {
+    let (start, rest) = match path.strip_prefix("/") {
+        Ok(rest) => ("root", rest),
+        Err(_) => ("cwd", path),
+    };
     let start = PathBuf::from(format!("/proc/{pid}/{start}"));
     // Only its user and root may follow these links. A process that has exited means no file.
     match start.metadata() {
@@ -80,17 +86,20 @@ fn listeners(address: &str) -> BTreeSet<PathBuf> {
     let listener = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let (ip, port) = fields.get(1)?.split_once(':')?;
-        let words =
-            (0..ip.len() / 8).filter_map(|at| u32::from_str_radix(&ip[at * 8..][..8], 16).ok());
+        let words = (0..ip.len() / 8)
+            .filter_map(|index| u32::from_str_radix(&ip[index * 8..][..8], 16).ok());
         let bytes: Vec<u8> = words.flat_map(u32::to_ne_bytes).collect();
         let v4 = <[u8; 4]>::try_from(&bytes[..]).map(IpAddr::from);
         let ip = v4.or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from)).ok()?;
         let port = u16::from_str_radix(port, 16).ok()?;
-        let fits = |it: &std::net::SocketAddr| {
-            it.port() == port && (ip.is_unspecified() || ip.to_canonical() == it.ip())
+        let is_match = |candidate: &std::net::SocketAddr| {
+            candidate.port() == port && (ip.is_unspecified() || ip.to_canonical() == candidate.ip())
         };
-        // The state 0A is LISTEN.
-        let inode = fields.get(9).filter(|_| fields[3] == "0A" && wanted.iter().any(fits))?;
+        let inode = fields.get(9)?;
+        // State 0A is `TCP_LISTEN`.
+        if fields[3] != "0A" || !wanted.iter().any(is_match) {
+            return None;
+        }
         Some(PathBuf::from(format!("socket:[{inode}]")))
     };
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(std::fs::read_to_string);
@@ -98,42 +107,47 @@ fn listeners(address: &str) -> BTreeSet<PathBuf> {
 }
 
 /// A process that may be a server.
-struct Process {
+struct CandidateProcess {
     pid: u32,
     program: Program,
     /// The command line without the program.
     words: Vec<String>,
 }
 
-impl Process {
+impl CandidateProcess {
     /// `None` for other programs, and for a process that has ended meanwhile.
-    fn of_server(pid: u32) -> Option<Process> {
-        let mut words = list(pid, "cmdline").ok().filter(|words| !words.is_empty())?;
+    fn of_server(pid: u32) -> Option<CandidateProcess> {
+        let mut words = read_proc_strings(pid, "cmdline").ok().filter(|words| !words.is_empty())?;
         let name = words.remove(0).rsplit('/').next()?.to_owned();
         let program = match words.first().map_or("-", String::as_str) {
-            _ if name == "java" || words.iter().any(|it| it.starts_with(SERVER)) => Program::Apache,
+            _ if name == "java" || words.iter().any(|word| word.starts_with(MAIN_CLASS_PREFIX)) => {
+                Program::Apache
+            }
             // The tools of zk-agent begin with their name.
             first if name.starts_with("zk-agent") && first.starts_with('-') => Program::ZkAgent,
             "--config" => Program::ZkAgent,
             _ => return None,
         };
-        Some(Process { pid, program, words })
+        Some(CandidateProcess { pid, program, words })
     }
 
     fn holds(&self, sockets: &BTreeSet<PathBuf>) -> bool {
         let open = std::fs::read_dir(format!("/proc/{}/fd", self.pid)).into_iter().flatten();
         !sockets.is_empty()
-            && open.flatten().flat_map(|it| it.path().read_link()).any(|it| sockets.contains(&it))
+            && open
+                .flatten()
+                .flat_map(|entry| entry.path().read_link())
+                .any(|target| sockets.contains(&target))
     }
 
     fn conf(&self) -> Option<PathBuf> {
         let (_, conf) = match self.program {
             Program::ZkAgent => agent_line(&self.words),
             Program::Apache => {
-                java_line(self.expanded(&self.words).as_ref().unwrap_or(&self.words))
+                parse_java_args(self.expanded(&self.words).as_ref().unwrap_or(&self.words))
             }
         };
-        Some(seen_by(self.pid, &conf?))
+        Some(resolve_for_process(self.pid, &conf?))
     }
 
     /// Replaces each word that names a file of options by the words in that file.
@@ -141,39 +155,47 @@ impl Process {
         let mut all = words.to_vec();
         // A file of the first kind may name one of the second.
         for prefix in ["@", "-XX:VMOptionsFile="] {
-            let mut longer = Vec::new();
+            let mut expanded = Vec::new();
             for word in all {
                 let Some(path) = word.strip_prefix(prefix).map(Path::new) else {
-                    longer.push(word);
+                    expanded.push(word);
                     continue;
                 };
-                let text =
-                    std::fs::read(seen_by(self.pid, path)).map_err(|it| of_file(path, &it))?;
-                longer.extend(split(&String::from_utf8_lossy(&text), prefix == "@"));
+                let text = std::fs::read(resolve_for_process(self.pid, path))
+                    .map_err(|error| of_file(path, &error))?;
+                expanded.extend(split(&String::from_utf8_lossy(&text), prefix == "@"));
             }
-            all = longer;
+            all = expanded;
         }
         Ok(all)
     }
 
     fn read(&self) -> Result<Running> {
-        let (pid, environment) = (self.pid, list(self.pid, "environ")?);
+        let pid = self.pid;
+        let environment = read_proc_strings(pid, "environ")?;
         let variable = |name: &str| {
-            let value = environment.iter().find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
+            let value =
+                environment.iter().find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='));
             value.unwrap_or_default()
         };
+
         let (options, conf) = match self.program {
             Program::ZkAgent => {
                 let (options, conf) = agent_line(&self.words);
                 ([agent_options(|name| variable(name).to_owned()), options].concat(), conf)
             }
             Program::Apache => {
-                let of = |name| self.expanded(&split(variable(name), false));
-                let line = [of("JDK_JAVA_OPTIONS")?, self.expanded(&self.words)?].concat();
-                let (options, conf) = java_line(&line);
-                ([of("JAVA_TOOL_OPTIONS")?, options, of("_JAVA_OPTIONS")?].concat(), conf)
+                let options_in = |name| self.expanded(&split(variable(name), false));
+                let line = [options_in("JDK_JAVA_OPTIONS")?, self.expanded(&self.words)?].concat();
+                let (options, conf) = parse_java_args(&line);
+                (
+                    [options_in("JAVA_TOOL_OPTIONS")?, options, options_in("_JAVA_OPTIONS")?]
+                        .concat(),
+                    conf,
+                )
             }
         };
+
         let link = PathBuf::from(format!("/proc/{pid}/cwd"));
         let folder = link.read_link().map_err(|error| of_file(&link, &error))?;
         Ok(Running { pid, program: self.program, conf, folder, options })
@@ -181,26 +203,29 @@ impl Process {
 }
 
 /// The words of `/proc/PID/cmdline` or `/proc/PID/environ`.
-fn list(pid: u32, name: &str) -> Result<Vec<String>> {
+fn read_proc_strings(pid: u32, name: &str) -> Result<Vec<String>> {
     let path = PathBuf::from(format!("/proc/{pid}/{name}"));
     let bytes = std::fs::read(&path).map_err(|error| of_file(&path, &error))?;
     Ok(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect())
 }
 
 /// The options before the main class, and the zoo.cfg after it.
-fn java_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
-    let class = words.iter().position(|word| word.starts_with(SERVER));
-    let (mut options, mut given) = (Vec::new(), words[..class.unwrap_or(words.len())].iter());
-    while let Some(word) = given.next() {
+fn parse_java_args(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
+    let class = words.iter().position(|word| word.starts_with(MAIN_CLASS_PREFIX));
+    let mut options = Vec::new();
+    let mut remaining = words[..class.unwrap_or(words.len())].iter();
+    while let Some(word) = remaining.next() {
         match word.as_str() {
-            word if WITH_VALUE.split(' ').any(|known| known == word) => drop(given.next()),
+            word if OPTIONS_WITH_VALUE.split(' ').any(|known| known == word) => {
+                remaining.next();
+            }
             word if word.starts_with('-') => options.push(word.to_owned()),
             // Another main class, which embeds the server.
             _ if class.is_none() => break,
             _ => {}
         }
     }
-    (options, class.and_then(|at| words.get(at + 1)).map(PathBuf::from))
+    (options, class.and_then(|index| words.get(index + 1)).map(PathBuf::from))
 }
 
 /// The options that zk-agent takes from its environment.
@@ -210,11 +235,13 @@ pub fn agent_options(variable: impl Fn(&str) -> String) -> Vec<String> {
 
 /// The options and the zoo.cfg on the command line of zk-agent.
 pub fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
-    let (mut options, mut conf, mut given) = (Vec::new(), None, words.iter());
-    while let Some(word) = given.next() {
+    let mut options = Vec::new();
+    let mut conf = None;
+    let mut remaining = words.iter();
+    while let Some(word) = remaining.next() {
         match word.as_str() {
-            "--config" | "-c" => conf = given.next().map(PathBuf::from),
-            "-D" => options.extend(given.next().map(|it| format!("-D{it}"))),
+            "--config" | "-c" => conf = remaining.next().map(PathBuf::from),
+            "-D" => options.extend(remaining.next().map(|property| format!("-D{property}"))),
             word if word.starts_with("-D") => options.push(word.to_owned()),
             word => conf = word.strip_prefix("--config=").map(PathBuf::from).or(conf),
         }
@@ -224,7 +251,9 @@ pub fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
 
 /// Splits at blanks outside quotes. An argument file also has comments, and escapes inside quotes.
 pub fn split(text: &str, is_file: bool) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word: Option<String> = None;
+    let mut quote = None;
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         match (c, quote) {
@@ -235,14 +264,17 @@ pub fn split(text: &str, is_file: bool) -> Vec<String> {
             ('\\', Some(_)) if is_file => match chars.next() {
                 Some('\n' | '\r') | None => while chars.next_if(|c| c.is_whitespace()).is_some() {},
                 Some(c) => {
-                    let control = "nrtf".find(c).map(|at| ['\n', '\r', '\t', '\x0c'][at]);
+                    let control = "nrtf".find(c).map(|index| ['\n', '\r', '\t', '\x0c'][index]);
                     word.get_or_insert_default().push(control.unwrap_or(c));
                 }
             },
             (c, Some(open)) if c == open => quote = None,
             ('"' | '\'', None) => quote = Some(c),
             // Java drops a word that runs into a comment.
-            ('#', None) if is_file => (word, _) = (None, chars.find(|c| *c == '\n')),
+            ('#', None) if is_file => {
+                word = None;
+                chars.find(|c| *c == '\n');
+            }
             (c, None) if c.is_whitespace() => words.extend(word.take()),
             (c, _) => word.get_or_insert_default().push(c),
         }
@@ -258,18 +290,20 @@ mod tests {
     #[test]
     fn the_file_of_an_exited_process_is_not_taken_for_ours() {
         let file = Path::new("Cargo.toml");
-        assert!(is_same(&seen_by(std::process::id(), file), file));
-        assert!(!is_same(&seen_by(u32::MAX, file), file));
+        assert!(is_same_file(&resolve_for_process(std::process::id(), file), file));
+        assert!(!is_same_file(&resolve_for_process(u32::MAX, file), file));
     }
 
     #[test]
     fn options_stand_before_the_class() {
-        let of = |line: &str| java_line(&split(line, false));
-        let (options, conf) = of("-Xmx1g -cp /a/*:/b --add-opens a/b=c '-Dzookeeper.x=1 2' \
-             org.apache.zookeeper.server.quorum.QuorumPeerMain conf/zoo.cfg -Dno=1");
+        let parse = |line: &str| parse_java_args(&split(line, false));
+        let (options, conf) = parse(
+            "-Xmx1g -cp /a/*:/b --add-opens a/b=c '-Dzookeeper.x=1 2' \
+             org.apache.zookeeper.server.quorum.QuorumPeerMain conf/zoo.cfg -Dno=1",
+        );
         assert_eq!(options, ["-Xmx1g", "-Dzookeeper.x=1 2"]);
         assert_eq!(conf, Some("conf/zoo.cfg".into()));
-        assert_eq!(of("-Da=1 org.example.Own -Dno=1"), (vec!["-Da=1".to_owned()], None));
+        assert_eq!(parse("-Da=1 org.example.Own -Dno=1"), (vec!["-Da=1".to_owned()], None));
         let ours = agent_line(&split("-D a=1 --config=z.cfg -Db=2", false));
         assert_eq!(ours, (vec!["-Da=1".to_owned(), "-Db=2".to_owned()], Some("z.cfg".into())));
     }
@@ -284,7 +318,11 @@ mod tests {
     fn a_listener_is_found_by_address_and_port() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let this = Process { pid: std::process::id(), program: Program::Apache, words: Vec::new() };
+        let this = CandidateProcess {
+            pid: std::process::id(),
+            program: Program::Apache,
+            words: Vec::new(),
+        };
         assert!(this.holds(&listeners(&format!("127.0.0.1:{port}"))));
         assert!(!this.holds(&listeners(&format!("127.0.0.2:{port}"))));
     }

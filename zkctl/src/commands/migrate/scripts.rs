@@ -11,7 +11,7 @@ use std::str::Chars;
 
 /// The variables with JVM options; later ones take precedence. `zkServer.sh` puts SERVER_JVMFLAGS
 /// before JVMFLAGS; the others are read by the JVM itself, and by Debian's and Kafka's wrappers.
-const OPTIONS: &[&str] = &[
+const OPTION_VARIABLES: &[&str] = &[
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
     "JAVA_OPTS",
@@ -19,12 +19,12 @@ const OPTIONS: &[&str] = &[
     "JVMFLAGS",
     "KAFKA_OPTS",
     "EXTRA_ARGS",
-    COMMAND,
+    UNIT_COMMAND,
     "_JAVA_OPTIONS",
 ];
 
 /// Holds the options on the command line of a unit.
-const COMMAND: &str = "ExecStart";
+const UNIT_COMMAND: &str = "ExecStart";
 
 /// Prefixes of the Java options that configure Apache's server.
 const SERVER_OPTIONS: [&str; 6] = [
@@ -37,7 +37,7 @@ const SERVER_OPTIONS: [&str; 6] = [
 ];
 
 /// Delimiters around the index of a doubt in a value. No script contains these characters.
-const DOUBT: (char, char) = ('\u{1}', '\u{2}');
+const PLACEHOLDER: (char, char) = ('\u{1}', '\u{2}');
 
 /// A part of a value that cannot be read from the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,20 +67,20 @@ pub struct Scripts {
 
 /// What ends a command.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
+enum CommandEnd {
     File,
     Next,
     /// `&&` or `||`: whether the next command runs depends on this one.
     Condition,
 }
 
-struct Lexer<'a> {
+struct ScriptLexer<'a> {
     file: &'a str,
     line: usize,
     left: Peekable<Chars<'a>>,
 }
 
-impl Lexer<'_> {
+impl ScriptLexer<'_> {
     fn next(&mut self) -> Option<char> {
         let next = self.left.next();
         self.line += usize::from(next == Some('\n'));
@@ -122,20 +122,21 @@ fn assignment(word: &str) -> Option<(&str, bool, &str)> {
 
 impl Scripts {
     /// Starts without any script. `folder` is the settings' directory, ZOOCFGDIR in the scripts.
-    pub fn new(folder: &str) -> Scripts {
-        let variables = BTreeMap::from([("ZOOCFGDIR".to_owned(), folder.to_owned())]);
+    pub fn new(conf_dir: &str) -> Scripts {
+        let variables = BTreeMap::from([("ZOOCFGDIR".to_owned(), conf_dir.to_owned())]);
         Scripts { variables, ..Scripts::default() }
     }
 
     /// Reads a script, which sees the variables of the earlier ones.
     pub fn read(&mut self, file: &str, text: &str) {
-        let mut lexer = Lexer { file, line: 1, left: text.chars().peekable() };
-        let (mut depth, mut end) = (0, End::Next);
-        while end != End::File {
-            let after_condition = end == End::Condition;
+        let mut lexer = ScriptLexer { file, line: 1, left: text.chars().peekable() };
+        let mut depth = 0;
+        let mut end = CommandEnd::Next;
+        while end != CommandEnd::File {
+            let after_condition = end == CommandEnd::Condition;
             let place = format!("{file}:{}", lexer.line);
-            let words;
-            (words, end) = self.command(&mut lexer);
+            let (words, terminator) = self.command(&mut lexer);
+            end = terminator;
             self.carry_out(&place, &words, after_condition, &mut depth);
         }
     }
@@ -156,33 +157,36 @@ impl Scripts {
     pub fn set_command(&mut self, place: &str, words: &[String]) {
         let words = words.iter().flat_map(|word| word.split_whitespace());
         let words: Vec<&str> =
-            words.filter(|it| it.starts_with(['$', '@']) || it.starts_with("-D")).collect();
+            words.filter(|word| word.starts_with(['$', '@']) || word.starts_with("-D")).collect();
         let file = place.rsplit_once(':').map_or(place, |(file, _)| file);
         let line = place[file.len()..].trim_start_matches(':').parse().unwrap_or(1);
         let text = words.join(" ");
-        let value = self.quoted(&mut Lexer { file, line, left: text.chars().peekable() });
-        self.set(place, COMMAND, &value);
+        let value = self.quoted(&mut ScriptLexer { file, line, left: text.chars().peekable() });
+        self.set(place, UNIT_COMMAND, &value);
     }
 
     /// The JVM options in order; of duplicates the last one takes effect. A file of options, and a server's
     /// option in a variable that no known start script reads, are doubts.
     pub fn options(&mut self) -> Vec<String> {
-        const UNSEEN: &str =
+        const UNRESOLVED: &str =
             "its options cannot be told from the files; migrate while the server runs";
         let words = |text: &String| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        let known = OPTIONS.iter().filter_map(|name| self.variables.get(*name));
+        let known = OPTION_VARIABLES.iter().filter_map(|name| self.variables.get(*name));
         let is_file =
             |word: &String| word.starts_with('@') || word.starts_with("-XX:VMOptionsFile=");
-        let (mut unseen, mut options): (Vec<_>, Vec<_>) = known.flat_map(words).partition(is_file);
+        let (mut unresolved_words, mut options): (Vec<_>, Vec<_>) =
+            known.flat_map(words).partition(is_file);
+
         let others = self.variables.iter().filter(|(name, _)| *name != "CLIENT_JVMFLAGS");
-        let is_of_server = |word: &String| SERVER_OPTIONS.iter().any(|it| word.starts_with(it));
-        let others = others.flat_map(|(_, text)| words(text)).filter(is_of_server);
-        unseen.extend(others.filter(|word| !options.contains(word)));
-        for word in unseen {
+        let is_server_option =
+            |word: &String| SERVER_OPTIONS.iter().any(|prefix| word.starts_with(prefix));
+        let others = others.flat_map(|(_, text)| words(text)).filter(is_server_option);
+        unresolved_words.extend(others.filter(|word| !options.contains(word)));
+        for word in unresolved_words {
             let name = word.split_inclusive('=').next().unwrap_or_default();
             let place = self.place(name).unwrap_or_default().to_owned();
             let what = self.shown(name.trim_end_matches('='));
-            options.push(self.doubtful(&place, what, UNSEEN));
+            options.push(self.doubtful(&place, what, UNRESOLVED));
         }
         options
     }
@@ -197,32 +201,32 @@ impl Scripts {
 
     /// The first unresolved part of a value, if any.
     pub fn doubt(&self, text: &str) -> Option<&Doubt> {
-        let (_, rest) = text.split_once(DOUBT.0)?;
-        self.doubts.get(rest.split(DOUBT.1).next()?.parse::<usize>().ok()?)
+        let (_, rest) = text.split_once(PLACEHOLDER.0)?;
+        self.doubts.get(rest.split(PLACEHOLDER.1).next()?.parse::<usize>().ok()?)
     }
 
     /// A value for people: a part that cannot be read is shown as the script has it.
     pub fn shown(&self, text: &str) -> String {
         let mut shown = text.to_owned();
-        while let Some(doubt) = self.doubt(&shown) {
-            let (from, to) = (shown.find(DOUBT.0), shown.find(DOUBT.1));
-            let (Some(from), Some(to)) = (from, to) else { break };
-            shown.replace_range(from..to + DOUBT.1.len_utf8(), &doubt.what);
+        while let Some(unresolved) = self.doubt(&shown) {
+            let Some(from) = shown.find(PLACEHOLDER.0) else { break };
+            let Some(to) = shown.find(PLACEHOLDER.1) else { break };
+            shown.replace_range(from..to + PLACEHOLDER.1.len_utf8(), &unresolved.what);
         }
         shown
     }
 
     fn doubtful(&mut self, place: &str, what: String, why: &'static str) -> String {
         self.doubts.push(Doubt { place: place.to_owned(), what, why });
-        format!("{}{}{}", DOUBT.0, self.doubts.len() - 1, DOUBT.1)
+        format!("{}{}{}", PLACEHOLDER.0, self.doubts.len() - 1, PLACEHOLDER.1)
     }
 
     /// The words of the next command, with their variables replaced, and what ends it.
-    fn command(&mut self, lexer: &mut Lexer<'_>) -> (Vec<String>, End) {
+    fn command(&mut self, lexer: &mut ScriptLexer<'_>) -> (Vec<String>, CommandEnd) {
         let mut words: Vec<String> = Vec::new();
         let mut word: Option<String> = None;
         let end = loop {
-            let Some(c) = lexer.next() else { break End::File };
+            let Some(c) = lexer.next() else { break CommandEnd::File };
             match c {
                 '\\' => match lexer.next() {
                     None | Some('\n') => {}
@@ -239,11 +243,11 @@ impl Scripts {
                 }
                 '#' if word.is_none() => {
                     lexer.until('\n');
-                    break End::Next;
+                    break CommandEnd::Next;
                 }
-                '\n' | ';' | '(' | ')' => break End::Next,
-                '&' | '|' if lexer.left.next_if_eq(&c).is_some() => break End::Condition,
-                '&' | '|' => break End::Next,
+                '\n' | ';' | '(' | ')' => break CommandEnd::Next,
+                '&' | '|' if lexer.left.next_if_eq(&c).is_some() => break CommandEnd::Condition,
+                '&' | '|' => break CommandEnd::Next,
                 c if c.is_whitespace() => words.extend(word.take()),
                 c => word.get_or_insert_default().push(c),
             }
@@ -253,7 +257,7 @@ impl Scripts {
     }
 
     /// The text up to the next double quote.
-    fn quoted(&mut self, lexer: &mut Lexer<'_>) -> String {
+    fn quoted(&mut self, lexer: &mut ScriptLexer<'_>) -> String {
         let mut text = String::new();
         while let Some(c) = lexer.next().filter(|c| *c != '"') {
             match c {
@@ -270,11 +274,11 @@ impl Scripts {
     }
 
     /// Expands a variable or a command substitution; `sign` is already consumed.
-    fn expanded(&mut self, sign: char, lexer: &mut Lexer<'_>) -> String {
+    fn expanded(&mut self, sign: char, lexer: &mut ScriptLexer<'_>) -> String {
         const PROGRAM: &str = "a program is run for it at each start; write its output there";
         const ELSEWHERE: &str = "it is not set in these files; write its value there";
         let place = format!("{}:{}", lexer.file, lexer.line);
-        let (name, usual) = match (sign, lexer.left.peek().copied()) {
+        let (name, default) = match (sign, lexer.left.peek().copied()) {
             ('`', _) => {
                 let what = format!("`{}`", lexer.until('`'));
                 return self.doubtful(&place, what, PROGRAM);
@@ -288,7 +292,7 @@ impl Scripts {
                 lexer.next();
                 let text = lexer.between('{', '}');
                 match text.split_once(":-").or_else(|| text.split_once('-')) {
-                    Some((name, usual)) => (name.to_owned(), Some(usual.to_owned())),
+                    Some((name, default)) => (name.to_owned(), Some(default.to_owned())),
                     None => (text, None),
                 }
             }
@@ -299,19 +303,26 @@ impl Scripts {
                 (name.collect::<String>(), None)
             }
         };
-        match (self.variables.get(&name), usual) {
+
+        match (self.variables.get(&name), default) {
             (Some(value), _) if !value.is_empty() => value.clone(),
-            (_, Some(usual)) if !usual.contains(['$', '`']) => usual,
+            (_, Some(default)) if !default.contains(['$', '`']) => default,
             (Some(_), None) => String::new(),
             // `JVMFLAGS="$JVMFLAGS ..."` is common even when the variable is unset.
-            (None, None) if OPTIONS.contains(&name.as_str()) => String::new(),
+            (None, None) if OPTION_VARIABLES.contains(&name.as_str()) => String::new(),
             (None, None) if name.is_empty() => sign.to_string(),
             _ => self.doubtful(&place, format!("${name}"), ELSEWHERE),
         }
     }
 
     /// Applies a command's assignments. `depth` counts the open conditions and loops.
-    fn carry_out(&mut self, place: &str, words: &[String], condition: bool, depth: &mut usize) {
+    fn carry_out(
+        &mut self,
+        place: &str,
+        words: &[String],
+        is_conditional: bool,
+        depth: &mut usize,
+    ) {
         const CONDITION: &str = "it is set on a condition or in a loop; set it without one";
         const OTHER_FILE: &str = "it may set options; write them into this file instead";
         let mut words = words.iter().map(String::as_str).peekable();
@@ -331,37 +342,32 @@ impl Scripts {
                 }
                 "." | "source" | "eval" => {
                     let what = words.collect::<Vec<_>>().join(" ");
-                    let doubt = self.doubtful(place, what, OTHER_FILE);
-                    self.add("JVMFLAGS", &doubt);
+                    let unresolved = self.doubtful(place, what, OTHER_FILE);
+                    self.add("JVMFLAGS", &unresolved);
                     return;
                 }
                 _ => break,
             }
             words.next();
         }
+
         let words: Vec<Option<_>> = words.map(assignment).collect();
         if !exports && words.contains(&None) {
             // Assignments before a program's name apply only to that program.
             return;
         }
-        for assigned in words.into_iter().flatten() {
-            self.assigned.push((place.to_owned(), assigned.2.to_owned()));
-            match assigned {
-                (name, _, value) if condition || *depth > 0 => {
-                    let doubt = self.doubtful(place, name.to_owned(), CONDITION);
-                    let is_of_server = SERVER_OPTIONS.iter().any(|it| value.contains(it));
-                    self.add(
-                        if is_of_server && name != "CLIENT_JVMFLAGS" { "JVMFLAGS" } else { name },
-                        &doubt,
-                    );
-                }
-                (name, true, value) => {
-                    let before = self.variables.entry(name.to_owned()).or_default();
-                    before.push_str(value);
-                }
-                (name, false, value) => {
-                    self.variables.insert(name.to_owned(), value.to_owned());
-                }
+        for (name, appends, value) in words.into_iter().flatten() {
+            self.assigned.push((place.to_owned(), value.to_owned()));
+            if is_conditional || *depth > 0 {
+                let unresolved = self.doubtful(place, name.to_owned(), CONDITION);
+                let is_server_option = SERVER_OPTIONS.iter().any(|prefix| value.contains(prefix));
+                let variable =
+                    if is_server_option && name != "CLIENT_JVMFLAGS" { "JVMFLAGS" } else { name };
+                self.add(variable, &unresolved);
+            } else if appends {
+                self.variables.entry(name.to_owned()).or_default().push_str(value);
+            } else {
+                self.variables.insert(name.to_owned(), value.to_owned());
             }
         }
     }

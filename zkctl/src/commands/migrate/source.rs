@@ -73,12 +73,16 @@ pub struct Source {
 }
 
 /// The settings of a stopped server, with the options of its unit and of the scripts beside zoo.cfg.
-fn of_files(conf: &Path, file: Document, stop: &str) -> Result<Found> {
-    let (folder, unit) = (host::parent(conf), Unit::find(conf, stop));
-    let mut scripts = Scripts::new(&folder.display().to_string());
-    unit.iter().try_for_each(|unit| unit.give(&mut scripts))?;
-    let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| folder.join(name)).collect();
-    if folder.starts_with("/etc/zookeeper") {
+fn read_stopped_settings(conf: &Path, file: Document, stop: &str) -> Result<Found> {
+    let conf_dir = host::parent(conf);
+    let unit = Unit::find(conf, stop);
+    let mut scripts = Scripts::new(&conf_dir.display().to_string());
+    if let Some(unit) = &unit {
+        unit.give(&mut scripts)?;
+    }
+
+    let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| conf_dir.join(name)).collect();
+    if conf_dir.starts_with("/etc/zookeeper") {
         // Read after Debian's other file, so that it wins.
         files.insert(1, PathBuf::from(DEBIAN_DEFAULTS));
     }
@@ -98,8 +102,8 @@ fn of_files(conf: &Path, file: Document, stop: &str) -> Result<Found> {
 /// Reads the dynamic file and `myid`. Returns the data directory, the dynamic file's path and the id.
 fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
     let Some(data) = found.directory("dataDir") else {
-        let what = format!("{} has no dataDir; give the server's zoo.cfg", conf.display());
-        return Err(Failure::new(exit::FAILED, what));
+        let message = format!("{} has no dataDir; give the server's zoo.cfg", conf.display());
+        return Err(Failure::new(exit::FAILED, message));
     };
     let dynamic = found.file.path(DYNAMIC).and_then(|path| {
         DynamicSearch::Migration.find(&found.completed(DYNAMIC, &path), Some(conf))
@@ -113,11 +117,14 @@ fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, O
 pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
     let mut command = Command::new(agent);
     command.arg("check-config").arg(file);
-    OPTION_VARIABLES.iter().for_each(|(name, _)| _ = command.env_remove(name));
+    for (name, _) in OPTION_VARIABLES.iter() {
+        command.env_remove(name);
+    }
+
     // Everybody can read a command line. An option with a blank has come from one, and needs one.
-    let (whole, words): (Vec<&str>, Vec<&str>) =
-        options.iter().map(String::as_str).partition(|it| it.contains(char::is_whitespace));
-    command.args(whole).env("JVMFLAGS", words.join(" "));
+    let (arguments, flags): (Vec<&str>, Vec<&str>) =
+        options.iter().map(String::as_str).partition(|option| option.contains(char::is_whitespace));
+    command.args(arguments).env("JVMFLAGS", flags.join(" "));
     command
 }
 
@@ -139,7 +146,7 @@ impl Srvr {
         let status = ServerStatus::parse(&text);
         let version = status.version.as_deref().unwrap_or_default();
         let program = if status.is_zk_agent() { Program::ZkAgent } else { Program::Apache };
-        let release = version.chars().take_while(|it| it.is_ascii_digit() || *it == '.').collect();
+        let release = version.chars().take_while(|c| c.is_ascii_digit() || *c == '.').collect();
         Some(Srvr {
             mode: status.mode?,
             znodes: status.znodes,
@@ -151,21 +158,23 @@ impl Srvr {
 
     /// Refuses a member beside which zk-agent cannot serve. The files of any release can be read.
     pub fn check_release(&self, address: &str) -> Result<()> {
-        let numbers: Vec<u32> = self.release.split('.').map_while(|it| it.parse().ok()).collect();
-        let why = match numbers[..] {
-            _ if self.program == Program::ZkAgent || self.mode == ServerMode::Standalone => {
-                return Ok(());
-            }
+        if self.program == Program::ZkAgent || self.mode == ServerMode::Standalone {
+            return Ok(());
+        }
+
+        let numbers: Vec<u32> =
+            self.release.split('.').map_while(|part| part.parse().ok()).collect();
+        let reason = match numbers[..] {
             [3, 9, 3, ..] => "can lose txns when it catches up (ZOOKEEPER-4925)",
             [3, ..5, ..] | [3, 5, ..5, ..] => "cannot be in one ensemble with zk-agent",
             _ => return Ok(()),
         };
-        let what = format!(
-            "{address} runs release {}, which {why}; upgrade Apache's servers first, or stop all \
-             members and migrate each with --force",
+        let message = format!(
+            "{address} runs release {}, which {reason}; upgrade Apache's servers first, or stop \
+             all members and migrate each with --force",
             self.release
         );
-        Err(Failure::new(exit::NO, what))
+        Err(Failure::new(exit::NO, message))
     }
 }
 
@@ -175,47 +184,59 @@ impl Source {
         let conf =
             &if search.conf.is_dir() { search.conf.join("zoo.cfg") } else { search.conf.into() };
         let file = zoo_cfg::read(conf)?;
-        let mut bare = Found { file: file.clone(), ..Found::default() };
-        let (_, _, id) = locate(conf, &mut bare)?;
-        let expected = search.address.map_or_else(|| bare.address(id).0, str::to_owned);
+        let mut file_only = Found { file: file.clone(), ..Found::default() };
+        let (_, _, id) = locate(conf, &mut file_only)?;
+        let expected = search.address.map_or_else(|| file_only.address(id).0, str::to_owned);
+
         let running = Running::find(conf, &expected);
         let process = running.as_ref().ok().and_then(Option::as_ref);
-        let process = process.filter(|it| it.program == search.program);
+        let process = process.filter(|process| process.program == search.program);
         let mut found = match process {
             Some(process) => Found::of_process(file, &process.options, &process.folder),
-            None if search.program == Program::Apache => of_files(conf, file, search.stop)?,
-            None => bare,
+            None if search.program == Program::Apache => {
+                read_stopped_settings(conf, file, search.stop)?
+            }
+            None => file_only,
         };
+
         let (data, dynamic, id) = locate(conf, &mut found)?;
         let log = found.directory("dataLogDir").unwrap_or_else(|| data.clone());
         if let Some(dir) = [&data, &log].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
         {
             let key = if *dir == data { "dataDir" } else { "dataLogDir" };
-            let what =
+            let message =
                 format!("{key} {} is not a directory here; write the whole path", dir.display());
-            return Err(Failure::new(exit::NO, what));
+            return Err(Failure::new(exit::NO, message));
         }
         // In Debian's package myid is a link into /etc, and contains instructions instead of a
         // number.
         if id.is_none() && found.members().is_some_and(|list| list.servers.len() > 1) {
             let remedy = "write this server's id (N of server.N) into it";
-            let what = format!("{}: holds no number; {remedy}", data.join("myid").display());
-            return Err(Failure::new(exit::NO, what));
+            let message = format!("{}: holds no number; {remedy}", data.join("myid").display());
+            return Err(Failure::new(exit::NO, message));
         }
-        let (address, tls_alone) =
-            search.address.map_or_else(|| found.address(id), |it| (it.into(), false));
+
+        let (address, tls_alone) = match search.address {
+            Some(address) => (address.to_owned(), false),
+            None => found.address(id),
+        };
         let remedy = "or write its Java options into zoo.cfg and add --options-taken";
-        let unknown = match (&running, process.and_then(|it| it.other_conf(conf))) {
+        let unknown = match (&running, process.and_then(|process| process.other_conf(conf))) {
             (Err(failure), _) => Some(format!("the running server's options: {failure}, {remedy}")),
             (_, Some(other)) => {
-                let or = search.address.map_or("", |_| ", or name the member with this myid first");
+                let alternative = if search.address.is_some() {
+                    ", or name the member with this myid first"
+                } else {
+                    ""
+                };
                 Some(format!(
-                    "the server at {address} runs with {}; give that file{or}",
+                    "the server at {address} runs with {}; give that file{alternative}",
                     other.display()
                 ))
             }
             (Ok(None), _) if connect(&address, ANSWER).is_ok() => Some(format!(
-                "the process at {address} is not found; run this as root on its host or in its container, {remedy}"
+                "the process at {address} is not found; run this as root on its host or in its \
+                 container, {remedy}"
             )),
             _ => None,
         };
@@ -224,55 +245,63 @@ impl Source {
     }
 
     /// Plans the settings of zk-agent, and lets its `check-config` check them.
-    pub fn plan(&self, agent: &Path, places: Option<&Destination>, waived: Waived) -> Result<Plan> {
+    pub fn plan(
+        &self,
+        agent: &Path,
+        destination: Option<&Destination>,
+        waived: Waived,
+    ) -> Result<Plan> {
         // Mode 700: it may hold passwords.
         let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-        let work =
+        let work_dir =
             tempfile::Builder::new().prefix("zkctl-migrate-").permissions(private).tempdir()?;
-        let mut plan = plan::plan(&self.found, places, &mut |file| {
-            self.check_config(agent, file, work.path())
+        let mut plan = plan::plan(&self.found, destination, &mut |file| {
+            self.check_config(agent, file, work_dir.path())
         })?;
         files::check_super_user(&mut plan, &self.found);
-        let (disposition, or) = if waived.certificates {
+
+        let (disposition, alternative) = if waived.certificates {
             (Disposition::Changed, "")
         } else {
             (Disposition::Unsupported, ", or add --force")
         };
-        for (key, why) in tls::refused_in(&plan.file) {
-            plan.mark(&key, disposition, &format!("{why}{or}"));
+        for (key, reason) in tls::refused_in(&plan.file) {
+            plan.mark(&key, disposition, &format!("{reason}{alternative}"));
         }
-        plan.rows.extend(
-            self.unknown.iter().map(|why| Row::new("Java options", "", Disposition::Unknown, why)),
-        );
-        for row in plan
-            .rows
-            .iter_mut()
-            .filter(|row| waived.options && row.disposition == Disposition::Unknown)
-        {
-            (row.disposition, row.remark) =
-                (Disposition::Ignored, "left to you by --options-taken".to_owned());
+        if let Some(reason) = &self.unknown {
+            plan.rows.push(Row::new("Java options", "", Disposition::Unknown, reason));
+        }
+        for row in &mut plan.rows {
+            if waived.options && row.disposition == Disposition::Unknown {
+                row.disposition = Disposition::Ignored;
+                row.remark = "skipped because of --options-taken".to_owned();
+            }
         }
         Ok(plan)
     }
 
     /// Runs `check-config` on a file, with a temporary directory as its dataDir.
-    fn check_config(&self, agent: &Path, file: &Document, work: &Path) -> Result<Verdict> {
-        let (mut file, path) = (file.clone(), work.join("zoo.cfg"));
+    fn check_config(&self, agent: &Path, file: &Document, work_dir: &Path) -> Result<Verdict> {
+        let mut file = file.clone();
+        let path = work_dir.join("zoo.cfg");
         // New values come last, so that the other keys keep their line numbers.
-        let mut last = Document::default();
-        last.set("dataDir", &work.display().to_string());
+        let mut overrides = Document::default();
+        overrides.set("dataDir", &work_dir.display().to_string());
         if let Some(members) = &self.found.dynamic {
-            let copy = work.join("zoo.cfg.dynamic.0");
+            let copy = work_dir.join("zoo.cfg.dynamic.0");
             host::write_like(&copy, &members.bytes(), &copy)?;
-            last.set(DYNAMIC, &copy.display().to_string());
+            overrides.set(DYNAMIC, &copy.display().to_string());
         }
         file.add_comment("#");
-        host::write_like(&path, &[file.bytes(), last.bytes()].concat(), &path)?;
-        self.id.iter().try_for_each(|id| host::write(&work.join("myid"), &format!("{id}\n")))?;
-        let ran = host::run(&mut check_config(agent, &path, &[]))?;
-        Ok(match judgement(&path, ran.code, &ran.out, &ran.error) {
+        host::write_like(&path, &[file.bytes(), overrides.bytes()].concat(), &path)?;
+        if let Some(id) = self.id {
+            host::write(&work_dir.join("myid"), &format!("{id}\n"))?;
+        }
+
+        let output = host::run(&mut check_config(agent, &path, &[]))?;
+        Ok(match judgement(&path, output.code, &output.out, &output.error) {
             Verdict::Taken(mut warnings) => {
-                warnings.retain(|(key, _)| last.value(key).is_none());
+                warnings.retain(|(key, _)| overrides.value(key).is_none());
                 Verdict::Taken(warnings)
             }
             refused => refused,
@@ -281,9 +310,10 @@ impl Source {
 
     /// Whom the server admits now. The next one reads `conf`.
     pub fn admission(&self, ctx: &Context<'_>, conf: &Path) -> Admission {
-        let tls = ctx.target.tls.clone().filter(|_| self.tls_alone);
+        let tls = if self.tls_alone { ctx.target.tls.clone() } else { None };
         let target = Target { servers: self.address.clone(), tls, ..ctx.target.clone() };
-        let anonymous = self.srvr().map(|_| Anonymous::of(&target)).unwrap_or_default();
+        let anonymous =
+            if self.srvr().is_some() { Anonymous::of(&target) } else { Anonymous::default() };
         Admission { target, anonymous, conf: conf.to_owned(), wanted: None }
     }
 
@@ -298,12 +328,12 @@ impl Source {
         if !self.tls_alone || ctx.target.tls.is_some() {
             return Ok(());
         }
-        let what = format!(
+        let message = format!(
             "migrate: {} accepts only TLS; give --ca, --cert and, for a certificate without this \
              address, --any-name",
             self.address
         );
-        Err(Failure::usage(what))
+        Err(Failure::usage(message))
     }
 
     /// Notes and warnings for the operator.
@@ -311,17 +341,18 @@ impl Source {
         let mut remarks = Vec::new();
         for path in [&self.data, &self.log] {
             if path.starts_with("/tmp") || path.starts_with("/var/tmp") {
-                let what =
+                let message =
                     "a reboot or a cleaner may empty it; the data will be copied to a safe place";
-                remarks.push(format!("{}: {what}", path.display()));
+                remarks.push(format!("{}: {message}", path.display()));
                 break;
             }
         }
         remarks.push(match self.pid {
             Some(pid) => format!("the Java options are taken from the running process {pid}"),
             None if self.found.properties.is_empty() && self.found.options.is_empty() => {
-                "the server is stopped, and no unit and no script beside zoo.cfg has Java options; if it \
-                 gets some in another way, such as a required login, start it first"
+                "the server is stopped, and no unit and no script beside zoo.cfg has Java \
+                 options; if it gets some in another way, such as a required login, start it \
+                 first"
                     .to_owned()
             }
             None => {

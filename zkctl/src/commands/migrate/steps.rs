@@ -26,14 +26,15 @@ use crate::session::context::Context;
 use crate::session::four_letter::connect;
 
 /// How long a server may take to stop, and the other one to serve.
-const LIMIT: Duration = Duration::from_secs(120);
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The defaults of `--stop` and `--start`. They also disable or enable the unit for the next boot.
-/// Debian's unit is an init script, for which `--now` does nothing.
+// The defaults for `--stop` and `--start` also disable or enable the unit at boot. They avoid
+// `--now` for ZooKeeper, because it has no effect on Debian's init script.
 pub const STOP_APACHE: &str = "systemctl stop zookeeper && systemctl disable --quiet zookeeper";
-const START_APACHE: &str = "systemctl start zookeeper && systemctl enable --quiet zookeeper";
-const STOP_OURS: &str = "systemctl disable --now --quiet zk-agent.service; systemctl stop zk-agent.socket 2> /dev/null; true";
-const START_OURS: &str = "systemctl enable --now --quiet zk-agent.service";
+const START_ZOOKEEPER: &str = "systemctl start zookeeper && systemctl enable --quiet zookeeper";
+const STOP_AGENT: &str = "systemctl disable --now --quiet zk-agent.service; systemctl stop \
+                          zk-agent.socket 2> /dev/null; true";
+const START_AGENT: &str = "systemctl enable --now --quiet zk-agent.service";
 
 /// The file beside zk-agent's settings that records the path of Apache's, for the way back.
 fn origin_file(to: &Path) -> PathBuf {
@@ -56,9 +57,9 @@ pub fn former_options(to: &Path) -> Vec<String> {
 pub fn origin(to: &Path) -> Result<PathBuf> {
     let file = origin_file(to);
     if !file.exists() {
-        let what =
+        let message =
             format!("migrate: {} does not exist: this server was not migrated", file.display());
-        return Err(Failure::new(exit::FAILED, what));
+        return Err(Failure::new(exit::FAILED, message));
     }
     Ok(PathBuf::from(host::read(&file)?.trim_end()))
 }
@@ -73,9 +74,9 @@ pub fn stamp() -> String {
     time.chars().filter(char::is_ascii_digit).take(14).collect()
 }
 
-pub fn say(ctx: &Context<'_>, what: &str) {
+pub fn say(ctx: &Context<'_>, message: &str) {
     if !ctx.printer.json() {
-        eprintln!("zkctl: {what}");
+        eprintln!("zkctl: {message}");
     }
 }
 
@@ -103,49 +104,55 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// Durably hands a directory of copied files to the owner of `like`.
-fn hand_over(dir: &Path, like: &Path) -> Result<()> {
-    give(dir, like)?;
+fn hand_over(dir: &Path, reference: &Path) -> Result<()> {
+    copy_owner(dir, reference)?;
     sync_directory(dir).map_err(|error| of_file(dir, &error))
 }
 
 /// Gives a tree the owner of `like`.
-fn give(tree: &Path, like: &Path) -> Result<()> {
-    must(Command::new("chown").args(["-R", "-h", "--reference"]).arg(like).arg(tree)).map(|_| ())
+fn copy_owner(tree: &Path, reference: &Path) -> Result<()> {
+    must(Command::new("chown").args(["-R", "-h", "--reference"]).arg(reference).arg(tree))
+        .map(|_| ())
 }
 
 pub fn wait_closed(address: &str, limit: Duration) -> Result<()> {
-    match wait_for(limit, || connect(address, Duration::from_secs(1)).is_err()) {
-        true => Ok(()),
-        false => Err(Failure::new(exit::TIMEOUT, format!("{address} did not stop"))),
+    if wait_for(limit, || connect(address, Duration::from_secs(1)).is_err()) {
+        return Ok(());
     }
+    Err(Failure::new(exit::TIMEOUT, format!("{address} did not stop")))
 }
 
 fn wait_serving(source: &Source) -> Result<Srvr> {
-    let mut found = None;
-    wait_for(LIMIT, || {
-        found = source.srvr();
-        found.is_some()
+    let mut status = None;
+    wait_for(STEP_TIMEOUT, || {
+        status = source.srvr();
+        status.is_some()
     });
-    found.ok_or_else(|| {
+    status.ok_or_else(|| {
         Failure::new(
             exit::TIMEOUT,
-            format!("{} did not serve within {} s", source.address, LIMIT.as_secs()),
+            format!("{} did not serve within {} s", source.address, STEP_TIMEOUT.as_secs()),
         )
     })
 }
 
 /// A standalone server must have all txns that its predecessor had. Counts of znodes would not do, because
 /// clients write until the stop and from the start on. A member gets what it lacks from the others.
-fn compare(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr) -> Result<()> {
-    let served = before.filter(|told| told.program != after.program).and_then(|told| told.zxid);
+fn check_no_data_lost(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr) -> Result<()> {
+    let served =
+        before.filter(|status| status.program != after.program).and_then(|status| status.zxid);
     match (served.max(copied), after.zxid) {
-        (Some(had), Some(has)) if has < had && after.mode == ServerMode::Standalone => {
-            let (new, old) = (after.program.name(), after.program.other().name());
+        (Some(old_zxid), Some(new_zxid))
+            if new_zxid < old_zxid && after.mode == ServerMode::Standalone =>
+        {
+            let new = after.program.name();
+            let old = after.program.other().name();
             Err(Failure::new(
                 exit::FAILED,
                 format!(
-                    "migrate: {new} serves txns up to {has}, but {old} had {had} and has the \
-                     newest data; stop {new} now, and check which dataDir it was started with"
+                    "migrate: {new} serves txns up to {new_zxid}, but {old} had {old_zxid} and \
+                     has the newest data; stop {new} now, and check which dataDir it was started \
+                     with"
                 ),
             ))
         }
@@ -155,40 +162,40 @@ fn compare(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr) -> Result<
 
 /// Without the zxid that a command of zk-agent reports, [`compare`] could miss lost transactions.
 fn missing_zxid(command: &str) -> Failure {
-    let what = format!(
+    let message = format!(
         "zk-agent {command} did not report the newest zxid; install the same version of zk-agent \
          and zkctl"
     );
-    Failure::new(exit::FAILED, what)
+    Failure::new(exit::FAILED, message)
 }
 
 /// The files of both programs. Those of zk-agent may have been moved since the migration.
-pub fn both(source: &Source, ours: &Common) -> Result<Both> {
-    let found = Found { file: zoo_cfg::read(&ours.to).unwrap_or_default(), ..Found::default() };
-    let data = &found.directory("dataDir").unwrap_or_else(|| ours.data_dir.clone());
+pub fn both(source: &Source, common: &Common) -> Result<Both> {
+    let found = Found { file: zoo_cfg::read(&common.to).unwrap_or_default(), ..Found::default() };
+    let data = &found.directory("dataDir").unwrap_or_else(|| common.data_dir.clone());
     let log = &found.directory("dataLogDir").unwrap_or_else(|| data.clone());
     Ok(Both::new(&agent()?, [data, log], [&source.data, &source.log]))
 }
 
 /// Whether `target` may be what listens at an address.
-pub fn may_run(target: Program, address: &str, told: Option<Srvr>) -> bool {
-    told.map_or_else(
-        || connect(address, Duration::from_secs(1)).is_ok(),
-        |told| told.program == target,
-    )
+pub fn may_run(target: Program, address: &str, status: Option<Srvr>) -> bool {
+    match status {
+        Some(status) => status.program == target,
+        None => connect(address, Duration::from_secs(1)).is_ok(),
+    }
 }
 
 /// Refuses the answer of the program that was to be stopped.
-pub fn check_program(target: Program, address: &str, told: Srvr) -> Result<Srvr> {
-    if told.program == target {
-        return Ok(told);
+pub fn check_program(target: Program, address: &str, status: Srvr) -> Result<Srvr> {
+    if status.program == target {
+        return Ok(status);
     }
-    let what = format!(
+    let message = format!(
         "{} serves at {address}, not {}; check --stop and --start",
-        told.program.name(),
+        status.program.name(),
         target.name()
     );
-    Err(Failure::new(exit::FAILED, what))
+    Err(Failure::new(exit::FAILED, message))
 }
 
 /// The data is ready for the other program.
@@ -204,35 +211,39 @@ pub struct Handed {
 pub fn finish(
     ctx: &Context<'_>,
     source: &Source,
-    ours: &Common,
+    common: &Common,
     Handed { target, zxid, undo }: Handed,
     admission: &Admission,
     before: Option<&Srvr>,
 ) -> Result<()> {
     let (start, stop) = match target {
-        Program::ZkAgent => (START_OURS, STOP_OURS),
-        Program::Apache => (START_APACHE, STOP_APACHE),
+        Program::ZkAgent => (START_AGENT, STOP_AGENT),
+        Program::Apache => (START_ZOOKEEPER, STOP_APACHE),
     };
     say(ctx, &format!("starting {}", target.name()));
-    let told = shell(ours.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(source));
-    let told = told.and_then(|told| check_program(target, &source.address, told));
-    let failure = match told.and_then(|told| admission.check(target).map(|()| told)) {
+    let status =
+        shell(common.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(source));
+    let status = status.and_then(|status| check_program(target, &source.address, status));
+    let failure = match status.and_then(|status| admission.check(target).map(|()| status)) {
         Ok(after) => {
             let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
             say(ctx, &format!("{} serves ({}{znodes})", source.address, after.mode));
-            return compare(before, zxid, &after);
+            return check_no_data_lost(before, zxid, &after);
         }
         Err(failure) => failure,
     };
-    if let Some(Err(worse)) = ours.start.is_none().then(|| shell(stop)) {
-        say(ctx, &worse.what);
+
+    if common.start.is_none()
+        && let Err(cleanup_failure) = shell(stop)
+    {
+        say(ctx, &cleanup_failure.what);
     }
-    Err(
-        match both(source, ours)?.warning(target, may_run(target, &source.address, source.srvr())) {
-            Some(warning) => Failure::new(failure.exit, format!("migrate: {failure}; {warning}")),
-            None => undo.because(failure, target.other()),
-        },
-    )
+    let data_dirs = both(source, common)?;
+    let may_be_running = may_run(target, &source.address, source.srvr());
+    match data_dirs.warning(target, may_be_running) {
+        Some(warning) => Err(Failure::new(failure.exit, format!("migrate: {failure}; {warning}"))),
+        None => Err(undo.because(failure, target.other())),
+    }
 }
 
 /// The actions that undo the changes so far, newest last.
@@ -259,16 +270,16 @@ impl Undo {
 
     /// Undoes everything, and adds the result of that to the failure.
     fn because(self, failure: Failure, old: Program) -> Failure {
-        let how = match (self.stays_stopped, self.run()) {
+        let outcome = match (self.stays_stopped, self.run()) {
             (true, Ok(())) => {
                 "everything is as it was before, but it is stopped: start it again".to_owned()
             }
             (false, Ok(())) => "everything is as it was before".to_owned(),
-            (_, Err(worse)) => format!("and it could not be undone: {worse}"),
+            (_, Err(cleanup_failure)) => format!("and it could not be undone: {cleanup_failure}"),
         };
         Failure::new(
             failure.exit,
-            format!("migrate: {failure}; {} has the newest data; {how}", old.name()),
+            format!("migrate: {failure}; {} has the newest data; {outcome}", old.name()),
         )
     }
 }
@@ -276,58 +287,64 @@ impl Undo {
 /// From Apache's server to ours.
 pub fn forth(ctx: &Context<'_>, source: &Source, plan: &Plan, args: &From) -> Result<Handed> {
     let mut undo = Undo::default();
-    match prepare(ctx, source, plan, &args.ours, &args.conf, &mut undo) {
+    match stop_and_copy(ctx, source, plan, &args.ours, &args.conf, &mut undo) {
         Ok(zxid) => Ok(Handed { target: Program::ZkAgent, zxid, undo }),
         Err(failure) => Err(undo.because(failure, Program::Apache)),
     }
 }
 
 /// Stops the old server, and copies its data and settings. Returns the newest zxid of the copy.
-fn prepare(
+fn stop_and_copy(
     ctx: &Context<'_>,
     source: &Source,
     plan: &Plan,
-    ours: &Common,
+    common: &Common,
     conf: &Path,
     undo: &mut Undo,
 ) -> Result<Option<Zxid>> {
-    let (stamp, data, to) = (stamp(), &ours.data_dir, &ours.to);
-    if let Some(folder) = to.parent() {
-        host::folder(folder)?;
+    let stamp = stamp();
+    let data = &common.data_dir;
+    let to = &common.to;
+    if let Some(dir) = to.parent() {
+        host::folder(dir)?;
     }
     if source.found.runs {
         let keys = source.found.properties.iter().filter_map(|(name, _)| key_of_option(name));
         let keys = keys.filter(|key| decides(key) && !plan.wanted().idle.contains(*key));
         host::write(&options_file(to), &keys.map(|key| format!("{key}\n")).collect::<String>())?;
     }
-    if ours.start.is_none() {
+
+    if common.start.is_none() {
         // The package may have started it, empty and on the same port.
-        shell(STOP_OURS)?;
+        shell(STOP_AGENT)?;
     }
     say(ctx, &format!("stopping {}", source.address));
-    if ours.stop.is_none() {
-        undo.with(|| shell(START_APACHE));
+    if common.stop.is_none() {
+        undo.with(|| shell(START_ZOOKEEPER));
     }
-    shell(ours.stop.as_deref().unwrap_or(STOP_APACHE))?;
-    undo.stays_stopped = ours.stop.is_some();
-    wait_closed(&source.address, LIMIT)?;
+    shell(common.stop.as_deref().unwrap_or(STOP_APACHE))?;
+    undo.stays_stopped = common.stop.is_some();
+    wait_closed(&source.address, STEP_TIMEOUT)?;
+
     host::folder(data)?;
     for name in ["version-2", "zk-agent", "myid"] {
         move_aside(ctx, &data.join(name), &stamp, undo)?;
     }
-    let copied = take_data(ctx, source, plan, data, &stamp, undo)?;
+    let copied = copy_data(ctx, source, plan, data, &stamp, undo)?;
+
     move_aside(ctx, to, &stamp, undo)?;
     if let (Some(path), Some(members)) = (source.dynamic_to(to), &source.found.dynamic) {
         host::write_like(&path, &members.bytes(), &path)?;
     }
-    let reader = Reader::find(data, ours.start.is_none(), &source.data);
+    let reader = Reader::find(data, common.start.is_none(), &source.data);
     files::write_settings(to, &plan.file, reader.as_ref())?;
     let conf = std::path::absolute(conf).map_err(|error| of_file(conf, &error))?;
-    host::write(&origin_file(to), &format!("{}\n", conf.display())).map(|()| copied)
+    host::write(&origin_file(to), &format!("{}\n", conf.display()))?;
+    Ok(copied)
 }
 
 /// Copies snapshots and logs, and runs `zk-agent verify` on the copy. Returns its newest zxid.
-fn take_data(
+fn copy_data(
     ctx: &Context<'_>,
     source: &Source,
     plan: &Plan,
@@ -337,41 +354,41 @@ fn take_data(
 ) -> Result<Option<Zxid>> {
     let copied = data.join("version-2");
     let aside = with_suffix(&copied, &format!(".{stamp}.failed"));
-    let mut folders = vec![&source.data];
+    let mut dirs = vec![&source.data];
     if source.log != source.data {
-        folders.push(&source.log);
+        dirs.push(&source.log);
     }
-    for from in folders.iter().map(|folder| folder.join("version-2")).filter(|f| f.is_dir()) {
+    for from in dirs.iter().map(|dir| dir.join("version-2")).filter(|path| path.is_dir()) {
         say(ctx, &format!("copying {}", from.display()));
         copy_into(&from, &copied)?;
     }
     if let Some(id) = source.id {
         host::write(&data.join("myid"), &format!("{id}\n"))?;
-        give(&data.join("myid"), data)?;
+        copy_owner(&data.join("myid"), data)?;
     }
-    if copied.exists() {
-        undo.rename(copied.clone(), aside);
-        // The copy gets the owner of the data directory.
-        hand_over(&copied, data)?;
-        let found = must(Command::new(agent()?).arg("verify").arg(data))?;
-        let VerifyReport { history_end, mut problems } = parse_verify_output(&found, &copied)?;
-        // Files that a start would skip are reported, but do not stop the migration.
-        problems.extend(compare_digests(data, &plan.file)?);
-        if !problems.is_empty() {
-            say(ctx, "the copy is a complete history, but these files have problems:");
-            problems.iter().for_each(|line| say(ctx, line));
-        } else if plan
-            .file
-            .value("digest.enabled")
-            .is_none_or(|it| it.trim().eq_ignore_ascii_case("true"))
-        {
-            say(ctx, "all files of the copy are good: checksums, txns and digests");
-        } else {
-            say(ctx, "all files of the copy are good: checksums and txns");
+    if !copied.exists() {
+        return Ok(None);
+    }
+
+    undo.rename(copied.clone(), aside);
+    // The copy gets the owner of the data directory.
+    hand_over(&copied, data)?;
+    let output = must(Command::new(agent()?).arg("verify").arg(data))?;
+    let VerifyReport { history_end, mut problems } = parse_verify_output(&output, &copied)?;
+    // Files that a start would skip are reported, but do not stop the migration.
+    problems.extend(compare_digests(data, &plan.file)?);
+    let digest_setting = plan.file.value("digest.enabled");
+    if !problems.is_empty() {
+        say(ctx, "the copy is a complete history, but these files have problems:");
+        for problem in &problems {
+            say(ctx, problem);
         }
-        return Ok(history_end);
+    } else if digest_setting.is_none_or(|value| value.trim().eq_ignore_ascii_case("true")) {
+        say(ctx, "all files of the copy are good: checksums, txns and digests");
+    } else {
+        say(ctx, "all files of the copy are good: checksums and txns");
     }
-    Ok(None)
+    Ok(history_end)
 }
 
 /// Parses the output of `zk-agent verify`, which must report a zxid if `directory` has log files.
@@ -392,9 +409,9 @@ fn copy_into(from: &Path, to: &Path) -> Result<()> {
     let entries = std::fs::read_dir(from).map_err(|error| of_file(from, &error))?;
     for entry in entries {
         let entry = entry.map_err(|error| of_file(from, &error))?;
-        let place = to.join(entry.file_name());
-        if !place.exists() {
-            copy(&entry.path(), &place)?;
+        let destination = to.join(entry.file_name());
+        if !destination.exists() {
+            copy(&entry.path(), &destination)?;
         }
     }
     Ok(())
@@ -403,27 +420,27 @@ fn copy_into(from: &Path, to: &Path) -> Result<()> {
 /// From ours to Apache's.
 pub fn back(ctx: &Context<'_>, source: &Source, args: &Back) -> Result<Handed> {
     let mut undo = Undo::default();
-    match give_back(ctx, source, args, &mut undo) {
+    match stop_and_export(ctx, source, args, &mut undo) {
         Ok(zxid) => Ok(Handed { target: Program::Apache, zxid, undo }),
         Err(failure) => Err(undo.because(failure, Program::ZkAgent)),
     }
 }
 
-fn give_back(
+fn stop_and_export(
     ctx: &Context<'_>,
     source: &Source,
     args: &Back,
     undo: &mut Undo,
 ) -> Result<Option<Zxid>> {
-    let ours = &args.ours;
+    let common = &args.ours;
     say(ctx, &format!("stopping zk-agent at {}", source.address));
-    if ours.stop.is_none() {
-        undo.with(|| shell(START_OURS));
+    if common.stop.is_none() {
+        undo.with(|| shell(START_AGENT));
     }
-    shell(ours.stop.as_deref().unwrap_or(STOP_OURS))?;
-    undo.stays_stopped = ours.stop.is_some();
-    wait_closed(&source.address, LIMIT)?;
-    let export = export_command(&agent()?, &ours.to, args.extended_types);
+    shell(common.stop.as_deref().unwrap_or(STOP_AGENT))?;
+    undo.stays_stopped = common.stop.is_some();
+    wait_closed(&source.address, STEP_TIMEOUT)?;
+    let export = export_command(&agent()?, &common.to, args.extended_types);
     let zxid = install_export(ctx, export, &source.data, &source.log, undo)?;
     zxid.map(Some).ok_or_else(|| missing_zxid("export"))
 }
@@ -432,7 +449,9 @@ fn give_back(
 pub fn export_command(agent: &Path, config: &Path, extended_types: bool) -> Command {
     let mut export = Command::new(agent);
     export.arg("export").arg("--config").arg(config);
-    export.args(extended_types.then_some("--extended-types"));
+    if extended_types {
+        export.arg("--extended-types");
+    }
     export
 }
 
@@ -461,30 +480,34 @@ pub fn install_export(
         eprintln!("{}", exported.error);
     }
     say(ctx, exported.out.trim_end());
-    for folder in [data, log] {
-        move_aside(ctx, &folder.join("version-2"), &stamp, undo)?;
+
+    for dir in [data, log] {
+        move_aside(ctx, &dir.join("version-2"), &stamp, undo)?;
     }
-    let fresh = data.join("version-2");
-    let made = work.path().join("version-2");
-    std::fs::rename(&made, &fresh).map_err(|error| of_file(&made, &error))?;
-    undo.rename(fresh.clone(), with_suffix(&fresh, &format!(".{stamp}.failed")));
+    let installed_dir = data.join("version-2");
+    let exported_dir = work.path().join("version-2");
+    std::fs::rename(&exported_dir, &installed_dir)
+        .map_err(|error| of_file(&exported_dir, &error))?;
+    undo.rename(installed_dir.clone(), with_suffix(&installed_dir, &format!(".{stamp}.failed")));
     if log != data {
         let logs = log.join("version-2");
         host::folder(&logs)?;
         undo.rename(logs.clone(), with_suffix(&logs, &format!(".{stamp}.failed")));
-        for file in log_files(&fresh).map_err(|error| of_file(&fresh, &error))? {
+        for file in log_files(&installed_dir).map_err(|error| of_file(&installed_dir, &error))? {
             must(Command::new("mv").arg("--").arg(file).arg(&logs))?;
         }
         hand_over(&logs, log)?;
     }
+
     let owner = std::fs::metadata(data).map_err(|error| of_file(data, &error))?;
     say(ctx, &format!("giving the data to user {}", owner.uid()));
-    hand_over(&fresh, data).map(|()| exported_zxid(&exported.out))
+    hand_over(&installed_dir, data)?;
+    Ok(exported_zxid(&exported.out))
 }
 
 /// The txn logs in a `version-2` directory.
-pub fn log_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(folder)?.flatten();
+pub fn log_files(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let entries = std::fs::read_dir(dir)?.flatten();
     let logs = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("log."));
     Ok(logs.map(|entry| entry.path()).collect())
 }
@@ -497,9 +520,9 @@ mod tests {
     fn an_export_is_undone_also_in_a_separate_log_directory() {
         let top = tempfile::tempdir().unwrap();
         let [data, log] = ["data", "log"].map(|name| top.path().join(name));
-        for folder in [&data, &log] {
-            host::folder(&folder.join("version-2")).unwrap();
-            host::write(&folder.join("version-2/old"), "").unwrap();
+        for dir in [&data, &log] {
+            host::folder(&dir.join("version-2")).unwrap();
+            host::write(&dir.join("version-2/old"), "").unwrap();
         }
         let mut export = Command::new("sh");
         export.args(["-c", "mkdir -p $0/version-2 && cd $0/version-2 && touch snapshot.1 log.1"]);
@@ -511,7 +534,8 @@ mod tests {
             tls: None,
             sasl: None,
         };
-        let (mut out, mut undo) = (Vec::new(), Undo::default());
+        let mut out = Vec::new();
+        let mut undo = Undo::default();
         let printer =
             crate::output::printer::Printer::new(crate::output::printer::Output::Json, &mut out);
         let ctx = Context::new(target, None, printer, Default::default());
@@ -519,7 +543,7 @@ mod tests {
         assert!(log.join("version-2/log.1").exists());
         let failure = undo.because(Failure::new(exit::FAILED, "no start"), Program::ZkAgent);
         assert!(failure.what.ends_with("everything is as it was before"), "{failure}");
-        assert!([data, log].iter().all(|folder| folder.join("version-2/old").exists()));
+        assert!([data, log].iter().all(|dir| dir.join("version-2/old").exists()));
     }
 
     #[test]
@@ -545,10 +569,10 @@ mod tests {
             program: Program::ZkAgent,
             release: String::new(),
         };
-        assert!(
-            [None, Some(6), Some(7)].iter().all(|had| compare(None, had.map(Zxid), &after).is_ok())
-        );
-        let failure = compare(None, Some(Zxid(8)), &after).unwrap_err();
+        for old_zxid in [None, Some(Zxid(6)), Some(Zxid(7))] {
+            assert!(check_no_data_lost(None, old_zxid, &after).is_ok(), "{old_zxid:?}");
+        }
+        let failure = check_no_data_lost(None, Some(Zxid(8)), &after).unwrap_err();
         assert!(failure.what.contains("Apache's server had 0x8"), "{failure}");
     }
 }

@@ -11,7 +11,7 @@ use crate::base::failure::Result;
 use crate::base::host::of_file;
 
 /// Where units are; the first one wins. systemd's own variable `SYSTEMD_UNIT_PATH` comes before these.
-const FOLDERS: [&str; 5] = [
+const UNIT_DIRS: [&str; 5] = [
     "/etc/systemd/system",
     "/run/systemd/system",
     "/usr/local/lib/systemd/system",
@@ -19,43 +19,54 @@ const FOLDERS: [&str; 5] = [
     "/lib/systemd/system",
 ];
 
+/// A `key=value` line in a unit or an environment file.
+struct UnitAssignment {
+    /// The source location, as `FILE:LINE`.
+    location: String,
+    key: String,
+    value: String,
+}
+
 /// The file, the key and the value of each line of a unit and of its drop-ins, in order.
-pub struct Unit(Vec<(String, String, String)>);
+pub struct Unit(Vec<UnitAssignment>);
 
 impl Unit {
     /// The first unit to which a command applies one of the `verbs` of systemctl.
     pub fn named(command: &str, verbs: &[&str]) -> Option<Unit> {
-        let folders = folders();
-        let files = by_name(folders.iter().cloned(), ".service");
+        let unit_dirs = unit_dirs();
+        let files = files_by_name(unit_dirs.iter().cloned(), ".service");
         let mut words = split(&command.replace(';', " "), false);
         words.retain(|word| !word.starts_with('-'));
         let names = words.windows(2).filter(|pair| verbs.contains(&pair[0].as_str()));
         let names = names.map(|pair| format!("{}.service", pair[1].trim_end_matches(".service")));
-        names.map(|name| Unit::read(&folders, &files, &name)).find(|unit| !unit.0.is_empty())
+        names.map(|name| Unit::read(&unit_dirs, &files, &name)).find(|unit| !unit.0.is_empty())
     }
 
     /// The unit that the command `stop` names, or else one that starts Apache's server with `conf`.
     pub fn find(conf: &Path, stop: &str) -> Option<Unit> {
         let conf = std::path::absolute(conf).ok()?.display().to_string();
         let starts = |unit: &Unit| {
-            unit.values("ExecStart").any(|(_, it)| it.contains(&conf) && !it.contains("zk-agent"))
+            unit.values("ExecStart")
+                .any(|(_, command)| command.contains(&conf) && !command.contains("zk-agent"))
         };
         Unit::named(stop, &["stop", "disable"]).or_else(|| {
-            let folders = folders();
-            let files = by_name(folders.iter().cloned(), ".service");
-            files.keys().map(|name| Unit::read(&folders, &files, name)).find(starts)
+            let unit_dirs = unit_dirs();
+            let files = files_by_name(unit_dirs.iter().cloned(), ".service");
+            files.keys().map(|name| Unit::read(&unit_dirs, &files, name)).find(starts)
         })
     }
 
-    fn read(folders: &[PathBuf], files: &BTreeMap<String, PathBuf>, name: &str) -> Unit {
+    fn read(unit_dirs: &[PathBuf], files: &BTreeMap<String, PathBuf>, name: &str) -> Unit {
         let template = name.split_once('@').map(|(stem, _)| format!("{stem}@.service"));
-        let names: Vec<&str> = [name].into_iter().chain(template.as_deref()).collect();
-        let places =
-            names.iter().flat_map(|it| folders.iter().map(move |at| at.join(format!("{it}.d"))));
-        let drop_ins = by_name(places, ".conf");
+        let mut names = vec![name];
+        names.extend(template.as_deref());
+        let drop_in_dirs = names
+            .iter()
+            .flat_map(|name| unit_dirs.iter().map(move |dir| dir.join(format!("{name}.d"))));
+        let drop_ins = files_by_name(drop_in_dirs, ".conf");
         let mut lines = Vec::new();
-        for file in names.iter().find_map(|it| files.get(*it)).into_iter().chain(drop_ins.values())
-        {
+        let unit_file = names.iter().find_map(|name| files.get(*name));
+        for file in unit_file.into_iter().chain(drop_ins.values()) {
             // A masked unit, or a link that leads nowhere, sets nothing.
             lines.extend(assignments(file, &std::fs::read(file).unwrap_or_default()));
         }
@@ -64,24 +75,33 @@ impl Unit {
 
     /// Place and value of a key's lines. An empty one undoes those before it.
     fn values(&self, key: &str) -> impl Iterator<Item = (&str, &str)> {
-        let all = self.0.iter().filter(|(_, own, _)| own == key);
-        let all: Vec<_> = all.map(|(place, _, value)| (place.as_str(), value.as_str())).collect();
-        let first = all.iter().rposition(|(_, value)| value.is_empty()).map_or(0, |at| at + 1);
-        all.into_iter().skip(first)
+        let entries: Vec<_> = self
+            .0
+            .iter()
+            .filter(|entry| entry.key == key)
+            .map(|entry| (entry.location.as_str(), entry.value.as_str()))
+            .collect();
+        let first =
+            entries.iter().rposition(|(_, value)| value.is_empty()).map_or(0, |index| index + 1);
+        entries.into_iter().skip(first)
     }
 
     /// The server's working directory.
     pub fn folder(&self) -> Option<PathBuf> {
-        let (_, folder) = self.values("WorkingDirectory").last()?;
-        Some(PathBuf::from(folder.trim_start_matches('-'))).filter(|it| it.is_absolute())
+        let (_, dir) = self.values("WorkingDirectory").last()?;
+        Some(PathBuf::from(dir.trim_start_matches('-'))).filter(|path| path.is_absolute())
     }
 
     /// Place, name and value of each variable. Of two with one name the later one counts.
-    fn variables(&self) -> Result<Vec<(String, String, String)>> {
-        let mut all = Vec::new();
-        for (place, line) in self.values("Environment") {
-            for (name, value) in split(line, false).iter().filter_map(|it| it.split_once('=')) {
-                all.push((place.to_owned(), name.to_owned(), value.to_owned()));
+    fn variables(&self) -> Result<Vec<UnitAssignment>> {
+        let mut entries = Vec::new();
+        for (location, line) in self.values("Environment") {
+            for (name, value) in split(line, false).iter().filter_map(|word| word.split_once('=')) {
+                entries.push(UnitAssignment {
+                    location: location.to_owned(),
+                    key: name.to_owned(),
+                    value: value.to_owned(),
+                });
             }
         }
         for (_, path) in self.values("EnvironmentFile") {
@@ -90,20 +110,21 @@ impl Unit {
                 Err(_) if path.starts_with('-') && !file.exists() => continue,
                 read => read.map_err(|error| of_file(file, &error))?,
             };
-            for (place, name, value) in assignments(file, &bytes) {
-                all.push((place, name, split(&value, false).join(" ")));
+            for mut entry in assignments(file, &bytes) {
+                entry.value = split(&entry.value, false).join(" ");
+                entries.push(entry);
             }
         }
-        Ok(all)
+        Ok(entries)
     }
 
     /// Sets the variables that the start script inherits, and the options on the command line.
     pub fn give(&self, scripts: &mut Scripts) -> Result<()> {
-        for (place, name, value) in self.variables()? {
-            scripts.set(&place, &name, &value);
+        for variable in self.variables()? {
+            scripts.set(&variable.location, &variable.key, &variable.value);
         }
-        for (place, line) in self.values("ExecStart") {
-            scripts.set_command(place, &split(line, false));
+        for (location, line) in self.values("ExecStart") {
+            scripts.set_command(location, &split(line, false));
         }
         Ok(())
     }
@@ -112,7 +133,8 @@ impl Unit {
     pub fn agent_options(&self) -> Result<Vec<String>> {
         let variables = self.variables()?;
         let value = |name: &str| {
-            variables.iter().rfind(|it| it.1 == name).map(|it| it.2.clone()).unwrap_or_default()
+            let last = variables.iter().rfind(|variable| variable.key == name);
+            last.map(|variable| variable.value.clone()).unwrap_or_default()
         };
         let words = self.values("ExecStart").flat_map(|(_, line)| split(line, false));
         let words = words.flat_map(|word| match word.strip_prefix('$') {
@@ -125,17 +147,17 @@ impl Unit {
     }
 }
 
-fn folders() -> Vec<PathBuf> {
-    let own = std::env::var_os("SYSTEMD_UNIT_PATH").unwrap_or_default();
-    let own = std::env::split_paths(&own).filter(|folder| folder.is_absolute());
-    own.chain(FOLDERS.map(PathBuf::from)).collect()
+fn unit_dirs() -> Vec<PathBuf> {
+    let custom = std::env::var_os("SYSTEMD_UNIT_PATH").unwrap_or_default();
+    let custom = std::env::split_paths(&custom).filter(|dir| dir.is_absolute());
+    custom.chain(UNIT_DIRS.map(PathBuf::from)).collect()
 }
 
 /// The files with this ending, each name from the first folder that has it.
-fn by_name(folders: impl Iterator<Item = PathBuf>, ending: &str) -> BTreeMap<String, PathBuf> {
+fn files_by_name(dirs: impl Iterator<Item = PathBuf>, suffix: &str) -> BTreeMap<String, PathBuf> {
     let mut files = BTreeMap::new();
-    for entry in folders.flat_map(std::fs::read_dir).flatten().flatten() {
-        if let Some(name) = entry.file_name().to_str().filter(|name| name.ends_with(ending)) {
+    for entry in dirs.flat_map(std::fs::read_dir).flatten().flatten() {
+        if let Some(name) = entry.file_name().to_str().filter(|name| name.ends_with(suffix)) {
             files.entry(name.to_owned()).or_insert_with(|| entry.path());
         }
     }
@@ -143,20 +165,23 @@ fn by_name(folders: impl Iterator<Item = PathBuf>, ending: &str) -> BTreeMap<Str
 }
 
 /// `FILE:LINE`, key and value of each line that is no comment. A backslash continues a line.
-fn assignments(file: &Path, bytes: &[u8]) -> Vec<(String, String, String)> {
+fn assignments(file: &Path, bytes: &[u8]) -> Vec<UnitAssignment> {
     let text = String::from_utf8_lossy(bytes);
     let lines = text.lines().map(str::trim).zip(1..);
     let mut lines = lines.filter(|(line, _)| !line.starts_with(['#', ';']));
-    let mut all = Vec::new();
+    let mut entries = Vec::new();
     while let Some((first, number)) = lines.next() {
         let mut line = first.to_owned();
-        while let Some(begun) = line.strip_suffix('\\') {
-            line = format!("{begun} {}", lines.next().map_or("", |(more, _)| more));
+        while let Some(continued) = line.strip_suffix('\\') {
+            line = format!("{continued} {}", lines.next().map_or("", |(more, _)| more));
         }
         if let Some((key, value)) = line.split_once('=') {
-            let place = format!("{}:{number}", file.display());
-            all.push((place, key.trim().to_owned(), value.trim().to_owned()));
+            entries.push(UnitAssignment {
+                location: format!("{}:{number}", file.display()),
+                key: key.trim().to_owned(),
+                value: value.trim().to_owned(),
+            });
         }
     }
-    all
+    entries
 }

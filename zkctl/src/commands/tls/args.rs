@@ -2,6 +2,10 @@
 
 use std::path::PathBuf;
 
+use clap::value_parser;
+
+use crate::base::duration::whole_seconds;
+
 /// Certificates for hosts.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Init {
@@ -16,7 +20,8 @@ pub struct Init {
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
     /// How many days the certificates are valid. The CA is valid for ten years
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
+    #[arg(long, value_name = "DAYS", default_value_t = 365)]
+    #[arg(value_parser = value_parser!(u32).range(1..3650))]
     pub days: u32,
 }
 
@@ -40,7 +45,8 @@ pub struct Client {
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
     /// How many days the certificate is valid
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
+    #[arg(long, value_name = "DAYS", default_value_t = 365)]
+    #[arg(value_parser = value_parser!(u32).range(1..3650))]
     pub days: u32,
 }
 
@@ -53,7 +59,8 @@ pub struct Renew {
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
     /// How many days the certificates are valid
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..3650))]
+    #[arg(long, value_name = "DAYS", default_value_t = 365)]
+    #[arg(value_parser = value_parser!(u32).range(1..3650))]
     pub days: u32,
 }
 
@@ -76,7 +83,8 @@ pub struct Enable {
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
     /// The TLS client port
-    #[arg(long, value_name = "PORT", default_value_t = 2281, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "PORT", default_value_t = 2281)]
+    #[arg(value_parser = value_parser!(u16).range(1..))]
     pub port: u16,
     /// The path of the configuration file on each host
     #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
@@ -92,7 +100,7 @@ pub struct Enable {
     #[arg(long, value_name = "COMMAND", default_value = "systemctl restart zk-agent")]
     pub restart: String,
     /// How long to wait for each server to become safe to stop, and then to come back
-    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = crate::base::duration::whole_seconds)]
+    #[arg(long, value_name = "DURATION", default_value = "300s", value_parser = whole_seconds)]
     pub wait: u32,
     /// Print the steps without running them
     #[arg(short = 'n', long)]

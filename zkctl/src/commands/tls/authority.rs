@@ -52,27 +52,30 @@ impl Authority {
             return Err(Failure::new(
                 exit::EXISTS,
                 format!(
-                    "{} has a CA already; use zkctl tls host for more hosts, tls renew, or another --dir",
+                    "{} has a CA already; use zkctl tls host for more hosts, tls renew, or \
+                     another --dir",
                     dir.display()
                 ),
             ));
         }
+
         create_dirs(dir, 0o750).map_err(|error| failed(dir, error))?;
         let key = new_key()?;
         // The suffix tells apart two CAs that were created on the same day.
-        let mark = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
+        let suffix = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
         let name =
-            format!("zk-agent CA {} {}", certificate::day(now_s()), mark.collect::<String>());
+            format!("zk-agent CA {} {}", certificate::day(now_s()), suffix.collect::<String>());
         let params = ca_params(&name);
-        let made = params.self_signed(&key).map_err(|error| failed(dir, error))?;
+        let signed = params.self_signed(&key).map_err(|error| failed(dir, error))?;
         write(&dir.join("ca.key"), &key.serialize_pem(), KEY_MODE, false)?;
-        write(&dir.join("ca.pem"), &made.pem(), PUBLIC_MODE, false)?;
+        write(&dir.join("ca.pem"), &signed.pem(), PUBLIC_MODE, false)?;
         Authority::open(dir)
     }
 
     /// Opens the CA of a folder.
     pub fn open(dir: &Path) -> Result<Authority> {
-        let (path, key) = (dir.join("ca.pem"), dir.join("ca.key"));
+        let path = dir.join("ca.pem");
+        let key = dir.join("ca.key");
         let info = read(&path)?;
         let text = fs::read_to_string(&key).map_err(|error| failed(&key, error))?;
         let key_pair = KeyPair::from_pem(&text).map_err(|error| failed(&key, error))?;
@@ -81,6 +84,7 @@ impl Authority {
                           both files from the same copy of the directory";
             return Err(failed(&key, reason));
         }
+
         let name = info.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
         let issuer = Issuer::new(ca_params(&name), key_pair);
         let authority = Authority { dir: dir.to_owned(), issuer, info, _lock: lock(dir) };
@@ -137,27 +141,29 @@ impl Authority {
         if subject.server {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
+
         let key = new_key()?;
-        let made =
+        let signed =
             params.signed_by(&key, &self.issuer).map_err(|error| failed(&self.dir, error))?;
-        Ok((made, key))
+        Ok((signed, key))
     }
 
     /// Issues a certificate and writes it with its key. `again` allows replacing an older one.
-    pub fn issue(&self, subject: &Subject, days: u32, again: bool) -> Result<PathBuf> {
+    pub fn issue(&self, subject: &Subject, days: u32, replace: bool) -> Result<PathBuf> {
         let path = self.file_of(&subject.name);
         if path.exists() {
-            if !again {
+            if !replace {
                 return Err(already_issued(&path, subject));
             }
             // An earlier release may have issued this certificate without recording it.
             self.record(subject, &read(&path)?)?;
         }
-        let (made, key) = self.certificate(subject, days)?;
-        let info = certificate::read(made.der()).map_err(|error| failed(&path, error))?;
+
+        let (signed, key) = self.certificate(subject, days)?;
+        let info = certificate::read(signed.der()).map_err(|error| failed(&path, error))?;
         // Recording comes first, so that an interruption cannot leave an unrecorded certificate.
         self.record(subject, &info)?;
-        write(&path, &(made.pem() + &key.serialize_pem()), ISSUED_MODE, again)?;
+        write(&path, &(signed.pem() + &key.serialize_pem()), ISSUED_MODE, replace)?;
         Ok(path)
     }
 
@@ -213,8 +219,8 @@ pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
 /// The first certificate of a file.
 pub fn read(path: &Path) -> Result<Info> {
     let bytes = fs::read(path).map_err(|error| failed(path, error))?;
-    let found = store::trusted(&bytes, "").map_err(|error| failed(path, error))?;
-    let first = found.value.first().ok_or_else(|| failed(path, "it holds no certificate"))?;
+    let loaded = store::trusted(&bytes, "").map_err(|error| failed(path, error))?;
+    let first = loaded.value.first().ok_or_else(|| failed(path, "it holds no certificate"))?;
     certificate::read(first).map_err(|error| failed(path, error))
 }
 

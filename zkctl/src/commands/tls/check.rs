@@ -38,34 +38,37 @@ pub struct Check {
 /// Checks each argument, and fails if any has a problem.
 pub fn run(ctx: &mut Context<'_>, args: &Check) -> Result<()> {
     let mut rows = Vec::new();
-    let mut bad = 0;
-    for (what, found) in args.what.iter().flat_map(|what| check(args, what)) {
-        let (info, fault) = match found {
+    let mut problem_count = 0;
+    for (target, result) in args.what.iter().flat_map(|target| check(args, target)) {
+        let (info, fault) = match result {
             Ok((info, fault)) => (Some(info), fault),
             Err(failure) => (None, Some(failure.what)),
         };
         if info.as_ref().is_some_and(|info| info.subject.is_empty()) {
             remark(&format!(
-                "{what}: the certificate has no subject, so a client that presents it gets no x509 \
-                 identity; add a common name, or set ssl.x509.clientCertIdType=SAN on the servers"
+                "{target}: the certificate has no subject, so a client that presents it gets no \
+                 x509 identity; add a common name, or set ssl.x509.clientCertIdType=SAN on the \
+                 servers"
             ));
         }
-        bad += usize::from(fault.is_some());
+
+        problem_count += usize::from(fault.is_some());
         let text = |text: Option<String>| text.map_or(Value::Null, Value::String);
-        let fact = |of: fn(&Info) -> String| text(info.as_ref().map(of));
+        let cell = |field: fn(&Info) -> String| text(info.as_ref().map(field));
         rows.push(vec![
-            json!(what),
-            fact(|info| certificate::printable(&info.subject)),
-            fact(|info| certificate::day(info.not_after)),
-            fact(names),
+            json!(target),
+            cell(|info| certificate::printable(&info.subject)),
+            cell(|info| certificate::day(info.not_after)),
+            cell(names),
             text(Some(fault.unwrap_or_else(|| "well".to_owned()))),
         ]);
     }
+
     ctx.printer.rows(&["what", "subject", "ends", "names", "state"], rows)?;
-    match bad {
-        0 => Ok(()),
-        _ => Err(Failure::new(exit::NO, String::new())),
+    if problem_count > 0 {
+        return Err(Failure::new(exit::NO, String::new()));
     }
+    Ok(())
 }
 
 fn names(info: &Info) -> String {
@@ -75,13 +78,16 @@ fn names(info: &Info) -> String {
 }
 
 /// The results for one argument, each with its label.
-fn check(args: &Check, what: &str) -> Vec<(String, Found)> {
-    let path = Path::new(what);
-    let one = |found| vec![(what.to_owned(), found)];
-    if path.extension().is_some_and(|end| end.eq_ignore_ascii_case("cfg") || end == "properties") {
-        return configured::check(path).unwrap_or_else(|failure| one(Err(failure)));
+fn check(args: &Check, target: &str) -> Vec<(String, Found)> {
+    let path = Path::new(target);
+    let single = |result| vec![(target.to_owned(), result)];
+    if path
+        .extension()
+        .is_some_and(|extension| extension.eq_ignore_ascii_case("cfg") || extension == "properties")
+    {
+        return configured::check(path).unwrap_or_else(|failure| single(Err(failure)));
     }
-    one(if path.exists() { check_file(args, path) } else { check_server(args, what) })
+    single(if path.exists() { check_file(args, path) } else { check_server(args, target) })
 }
 
 fn check_file(args: &Check, path: &Path) -> Found {
@@ -98,6 +104,7 @@ fn check_file(args: &Check, path: &Path) -> Found {
             path.display()
         );
     }
+
     let unusable = Client::new(&settings).err().map(|refusal| refusal.to_string());
     let leaf = probe::leaf(&settings.chain)?;
     remark_if_revoked(path, &args.ca, &leaf);
@@ -125,10 +132,13 @@ fn password(args: &Check) -> Result<String> {
     Ok(password.unwrap_or_default().trim_end().to_owned())
 }
 
-fn settings(args: &Check, own: Option<&Path>) -> Result<Settings> {
+fn settings(args: &Check, key_store: Option<&Path>) -> Result<Settings> {
     let password = password(args)?;
-    let open = |of_ca: &str| {
-        probe::open(Some((&args.ca, of_ca.to_owned())), own.map(|path| (path, password.clone())))
+    let open = |ca_password: &str| {
+        probe::open(
+            Some((&args.ca, ca_password.to_owned())),
+            key_store.map(|path| (path, password.clone())),
+        )
     };
     match &args.ca_password_file {
         Some(file) => open(&stores::password(file)?),
@@ -139,14 +149,19 @@ fn settings(args: &Check, own: Option<&Path>) -> Result<Settings> {
 
 /// The problem of the certificate that a server presents to this client, if any.
 pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String>> {
-    let (password_file, ca_password_file) = (None, None);
-    let args = Check { what: Vec::new(), ca, cert: Some(cert), password_file, ca_password_file };
+    let args = Check {
+        what: Vec::new(),
+        ca,
+        cert: Some(cert),
+        password_file: None,
+        ca_password_file: None,
+    };
     check_server(&args, address).map(|(_, fault)| fault)
 }
 
 /// Connects, and checks that the server's certificate is valid for this name.
-fn check_server(args: &Check, what: &str) -> Found {
-    let Some((host, Ok(port))) = what.rsplit_once(':').map(|(host, port)| (host, port.parse()))
+fn check_server(args: &Check, address: &str) -> Found {
+    let Some((host, Ok(port))) = address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
     else {
         let reason = "there is no such file, and it does not read host:port";
         return Err(Failure::new(exit::NOT_REACHED, reason.to_owned()));

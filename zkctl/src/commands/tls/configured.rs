@@ -19,70 +19,76 @@ use crate::base::{host, zoo_cfg};
 use crate::ensemble::stores;
 use crate::output::printer::remark;
 
-const CLIENTS: &str = "ssl.";
-const SERVERS: &str = "ssl.quorum.";
+const CLIENT_PREFIX: &str = "ssl.";
+const QUORUM_PREFIX: &str = "ssl.quorum.";
 
 /// A `zoo.cfg` as the server interprets it.
-struct Configured(ServerConfig);
+struct CheckedConfig(ServerConfig);
 
 /// Checks everything that the file names. Each result is labelled with its key.
 pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
     let document = zoo_cfg::read(path)?;
-    let file = Configured(ServerConfig::of_document(path, &document));
+    let file = CheckedConfig(ServerConfig::of_document(path, &document));
     let state = State::of(&document);
     file.warn_of_unreadable(path, &state);
-    let mut found = Vec::new();
+
+    let mut results = Vec::new();
     if state.clients || state.shown.is_some() {
-        found.push((format!("{CLIENTS}keyStore"), file.check_for_clients()));
+        results.push((format!("{CLIENT_PREFIX}keyStore"), file.check_for_clients()));
     }
     if state.step != Step::Plain || state.own.is_some() {
-        match file.open(SERVERS) {
-            Ok(settings) => found.extend(file.check_members(path, &settings, &state)?),
-            Err(failure) => found.push((format!("{SERVERS}keyStore"), Err(failure))),
+        match file.open(QUORUM_PREFIX) {
+            Ok(settings) => results.extend(file.check_members(path, &settings, &state)?),
+            Err(failure) => results.push((format!("{QUORUM_PREFIX}keyStore"), Err(failure))),
         }
     }
-    let refused =
-        refused_in(&document).into_iter().map(|(key, why)| (key.replace(".location", ""), why));
-    for (store, why) in refused {
-        match found.iter_mut().find(|(own, _)| *own == store) {
-            Some((_, Ok((_, fault)))) => *fault = Some(why),
+
+    let refused = refused_in(&document)
+        .into_iter()
+        .map(|(key, reason)| (key.replace(".location", ""), reason));
+    for (store, reason) in refused {
+        match results.iter_mut().find(|(label, _)| *label == store) {
+            Some((_, Ok((_, fault)))) => *fault = Some(reason),
             Some(_) => {}
-            None => found.push((store, Err(Failure::new(exit::NO, why)))),
+            None => results.push((store, Err(Failure::new(exit::NO, reason)))),
         }
     }
-    match found.is_empty() {
-        true => {
-            Err(Failure::new(exit::NO, "it has no settings for TLS; see zkctl tls init".to_owned()))
-        }
-        false => Ok(found),
+
+    if results.is_empty() {
+        return Err(Failure::new(exit::NO, "the file has no TLS settings; see zkctl tls init"));
     }
+    Ok(results)
 }
 
 /// The stores in use with certificates that Java accepts and zk-agent refuses: key, cause and remedy. A
 /// store that cannot be opened is left to the checks of the start.
 pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
-    let file = Configured(ServerConfig::of_document(Path::new("zoo.cfg"), settings));
+    let file = CheckedConfig(ServerConfig::of_document(Path::new("zoo.cfg"), settings));
     let state = State::of(settings);
     let clients = state.clients || settings.is_on("client.portUnification");
-    let families = [(CLIENTS, clients), (SERVERS, state.step != Step::Plain)];
-    let mut all = Vec::new();
+    let families = [(CLIENT_PREFIX, clients), (QUORUM_PREFIX, state.step != Step::Plain)];
+    let mut problems = Vec::new();
     for (family, _) in families.into_iter().filter(|(_, is_used)| *is_used) {
-        let own = file.open(family).ok().and_then(|settings| refused::of_chain(&settings, true));
-        all.extend(own.map(|why| (format!("{family}keyStore.location"), why)));
-        let is_asked = family == SERVERS || !file.is(family, "clientAuth", "none");
+        if let Ok(settings) = file.open(family)
+            && let Some(reason) = refused::of_chain(&settings, true)
+        {
+            problems.push((format!("{family}keyStore.location"), reason));
+        }
+        let requests_certificates =
+            family == QUORUM_PREFIX || !file.is(family, "clientAuth", "none");
         if let Ok(Some((path, password))) = file.store(family, "trustStore")
             && let Ok(store) = probe::read(&path, |bytes| store::trusted(bytes, &password))
             && let faults = refused::of_trusted(&store)
-            && is_asked
+            && requests_certificates
             && !faults.is_empty()
         {
-            all.push((format!("{family}trustStore.location"), faults.join("; ")));
+            problems.push((format!("{family}trustStore.location"), faults.join("; ")));
         }
     }
-    all
+    problems
 }
 
-impl Configured {
+impl CheckedConfig {
     fn is(&self, family: &str, key: &str, wanted: &str) -> bool {
         self.0.values().word(&format!("{family}{key}")).eq_ignore_ascii_case(wanted)
     }
@@ -93,8 +99,11 @@ impl Configured {
 
     fn open(&self, family: &str) -> Result<Settings> {
         let (key_path, key_password) = self.store(family, "keyStore")?.ok_or_else(|| {
-            let what = format!("{family}keyStore.location is not in this file; add it, or check the store by its path");
-            Failure::new(exit::NO, what)
+            let message = format!(
+                "{family}keyStore.location is not in this file; add it, or check the store by its \
+                 path"
+            );
+            Failure::new(exit::NO, message)
         })?;
         let (trust_path, trust_password) = self.store(family, "trustStore")?.unzip();
         let trust = trust_path.as_deref().zip(trust_password);
@@ -111,21 +120,24 @@ impl Configured {
     /// Root reads files that the packaged server may not. It is only a warning, since a drop-in of
     /// the unit may give the server other groups; so a probe that cannot run is passed over too.
     fn warn_of_unreadable(&self, conf: &Path, state: &State) {
-        let folder = host::parent(Path::new(zoo_cfg::PACKAGED));
-        let is_packaged = conf.canonicalize().is_ok_and(|conf| conf.starts_with(folder));
+        let packaged_dir = host::parent(Path::new(zoo_cfg::PACKAGED));
+        if !conf.canonicalize().is_ok_and(|conf| conf.starts_with(packaged_dir)) {
+            return;
+        }
         let data = Path::new(state.data.as_deref().unwrap_or_default());
-        let Some(reader) = Reader::find(data, true, data).filter(|_| is_packaged) else {
+        let Some(reader) = Reader::find(data, true, data) else {
             return;
         };
+
         let files = keys::all()
             .map(|key| key.name)
-            .filter(|key| key.contains(CLIENTS) && names_a_file(key));
+            .filter(|key| key.contains(CLIENT_PREFIX) && names_a_file(key));
         for key in files {
             if let Some(path) = paths::file(self.0.values(), key)
                 && path.exists()
-                && let Ok(Some(why)) = reader.trouble(&path)
+                && let Ok(Some(reason)) = reader.trouble(&path)
             {
-                remark(&format!("{key}: the server cannot use this file: {why}"));
+                remark(&format!("{key}: the server cannot use this file: {reason}"));
             }
         }
     }
@@ -133,13 +145,16 @@ impl Configured {
     /// Clients have trust stores of their own, so the server's need not lead to its certificate. If it
     /// does, the certificate must also be for servers, and not revoked.
     fn check_for_clients(&self) -> Found {
-        let settings = self.open(CLIENTS)?;
+        let settings = self.open(CLIENT_PREFIX)?;
         let fault = Server::new(&settings).err().map(|refusal| refusal.to_string());
         let settings = Settings { clients: ClientCertificates::None, ..settings };
         let (info, fault) = verified(probe::leaf(&settings.chain)?, fault)?;
         let is_trusted =
             !settings.trusted.is_empty() && refused::of_chain(&settings, false).is_none();
-        Ok((info, fault.or_else(|| is_trusted.then(|| trial(&settings).err())?)))
+        if fault.is_none() && is_trusted {
+            return Ok((info, trial(&settings).err()));
+        }
+        Ok((info, fault))
     }
 
     /// Checks this server's certificate and, once it accepts TLS, those at the other members'
@@ -152,27 +167,33 @@ impl Configured {
     ) -> Result<Vec<(String, Found)>> {
         let servers = zoo_cfg::members(path)?.unwrap_or_default().servers;
         // Without an id, as on another host, the certificate may be that of any member.
-        let me = self.0.data_dir().ok().flatten().and_then(|data| zoo_cfg::my_id(&data));
-        let own = servers.iter().filter(|(id, _)| me.is_none_or(|me| me == **id));
-        let hosts: Vec<&str> =
-            own.flat_map(|(_, server)| &server.addresses).map(|a| a.host.as_str()).collect();
+        let local_id = self.0.data_dir().ok().flatten().and_then(|data| zoo_cfg::my_id(&data));
+        let own = servers.iter().filter(|(id, _)| local_id.is_none_or(|local_id| local_id == **id));
+        let hosts: Vec<&str> = own
+            .flat_map(|(_, server)| &server.addresses)
+            .map(|address| address.host.as_str())
+            .collect();
         let info = probe::leaf(&settings.chain)?;
         let fault = trial(settings).err().or_else(|| self.unnamed(&info, &hosts));
-        let mut found = vec![(format!("{SERVERS}keyStore"), verified(info, fault))];
-        for (id, server) in
-            servers.iter().filter(|(id, _)| state.step != Step::Plain && me != Some(**id))
-        {
-            let hosts: Vec<&str> = server.addresses.iter().map(|a| a.host.as_str()).collect();
+        let mut results = vec![(format!("{QUORUM_PREFIX}keyStore"), verified(info, fault))];
+        if state.step == Step::Plain {
+            return Ok(results);
+        }
+
+        for (id, server) in servers.iter().filter(|(id, _)| local_id != Some(**id)) {
+            let hosts: Vec<&str> =
+                server.addresses.iter().map(|address| address.host.as_str()).collect();
             for address in &server.addresses {
-                let (host, port) = (&address.host, address.election_port);
-                let shown = probe::dial(settings, host, port, b"").and_then(|info| {
+                let host = &address.host;
+                let port = address.election_port;
+                let result = probe::dial(settings, host, port, b"").and_then(|info| {
                     let fault = self.unnamed(&info, &hosts);
                     verified(info, fault)
                 });
-                found.push((format!("server.{id}={host}:{port}"), shown));
+                results.push((format!("server.{id}={host}:{port}"), result));
             }
         }
-        Ok(found)
+        Ok(results)
     }
 
     /// The fault if a certificate names none of these hosts, unless the settings ignore names.
@@ -181,11 +202,17 @@ impl Configured {
         // Servers use the common name of a certificate that has no alternative names.
         let names = certificate::hosts_named(info);
         let info = Info { dns_names: names.clone(), ..info.clone() };
-        let fits =
+        let is_covered =
             |host: &&str| certificate::named(&info, host) || names.iter().any(|name| name == host);
-        (is_checked && !hosts.iter().any(fits)).then(|| {
-            let (names, hosts) = (printable(&names.join(", ")), hosts.join(", "));
-            format!("it names {names}, and the server list has {hosts}; issue one with that name, unless this host has yet to join")
-        })
+        if !is_checked || hosts.iter().any(is_covered) {
+            return None;
+        }
+
+        let names = printable(&names.join(", "));
+        let hosts = hosts.join(", ");
+        Some(format!(
+            "it names {names}, and the server list has {hosts}; issue a certificate with that \
+             name, unless this host has not joined yet"
+        ))
     }
 }

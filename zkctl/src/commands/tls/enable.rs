@@ -25,13 +25,13 @@ use crate::session::context::Context;
 use crate::session::four_letter::host;
 
 /// The event of a server that has been restarted.
-const BACK: &str = "serves, and has what the others have";
+const IN_SYNC_EVENT: &str = "serves, and has what the others have";
 
 /// Pause between two polls.
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The state of the running command.
-struct Enabling<'a, 'b> {
+struct TlsRollout<'a, 'b> {
     ctx: &'a mut Context<'b>,
     args: &'a Enable,
     members: Vec<Member>,
@@ -41,54 +41,59 @@ struct Enabling<'a, 'b> {
 }
 
 pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
-    let found = members(ctx, args)?;
+    let targets = members(ctx, args)?;
     let survey = Survey::new(ctx)?;
-    let mut call = Enabling { ctx, args, members: found.list, ensemble: found.ensemble, survey };
-    if call.ensemble.is_some() {
+    let mut rollout =
+        TlsRollout { ctx, args, members: targets.list, ensemble: targets.ensemble, survey };
+    if rollout.ensemble.is_some() {
         for step in Step::STEPS {
-            for at in call.order() {
-                call.advance(at, Some(step))?;
+            for index in rollout.order() {
+                rollout.advance(index, Some(step))?;
             }
         }
     } else {
-        let address = &call.members[0].address;
+        let address = &rollout.members[0].address;
         let question =
             format!("{address} is standalone: its clients wait while it restarts. Continue?");
         if !args.dry_run && !args.yes && !confirmed(&question)? {
-            let what = format!(
-                "tls enable: {address} is standalone, and its clients wait while it restarts; add --yes"
+            let message = format!(
+                "tls enable: {address} is standalone, and its clients wait while it restarts; add \
+                 --yes"
             );
-            return Err(Failure::new(exit::UNCONFIRMED, what));
+            return Err(Failure::new(exit::UNCONFIRMED, message));
         }
-        call.advance(0, None)?;
+        rollout.advance(0, None)?;
     }
-    if args.dry_run { Ok(()) } else { call.finish() }
+    if args.dry_run { Ok(()) } else { rollout.finish() }
 }
 
-impl Enabling<'_, '_> {
+impl TlsRollout<'_, '_> {
     /// The order of restarts. A server whose file is changed but not yet in effect comes first: it
     /// may be down, and then no other can be spared. The leader comes last, so that each step costs
     /// one election.
     fn order(&self) -> Vec<usize> {
         let mut order = Vec::new();
-        for (at, member) in self.members.iter().enumerate() {
-            let leads = self.survey.ask(&member.address).status.is_leader();
-            order.push((!State::of(&member.conf.text).marked, leads, at));
+        for (index, member) in self.members.iter().enumerate() {
+            let is_leader = self.survey.ask(&member.address).status.is_leader();
+            order.push((!State::of(&member.conf.text).marked, is_leader, index));
         }
         order.sort_unstable();
-        order.into_iter().map(|(.., at)| at).collect()
+        order.into_iter().map(|(.., index)| index).collect()
     }
 
     /// The addresses of all servers by id, except that `first` comes first.
     fn addresses(&self, first: usize) -> Vec<String> {
-        let others = (0..self.members.len()).filter(|at| *at != first);
-        [first].into_iter().chain(others).map(|at| self.members[at].address.clone()).collect()
+        let mut addresses: Vec<String> =
+            self.members.iter().map(|member| member.address.clone()).collect();
+        addresses[..=first].rotate_right(1);
+        addresses
     }
 
     /// Prints what happens to a server.
-    fn tell(&mut self, at: usize, step: Option<Step>, event: &str) -> Result<()> {
-        let member = &self.members[at];
-        let (id, name) = (member.id, &member.conf.remote.name);
+    fn tell(&mut self, index: usize, step: Option<Step>, event: &str) -> Result<()> {
+        let member = &self.members[index];
+        let id = member.id;
+        let name = &member.conf.remote.name;
         let step = step.map(|step| step as u8);
         if self.ctx.printer.json() {
             let line = json!({ "row": step, "server": id, "host": name, "event": event });
@@ -105,34 +110,38 @@ impl Enabling<'_, '_> {
     }
 
     /// Brings one server to a step, unless it has it already.
-    fn advance(&mut self, at: usize, step: Option<Step>) -> Result<()> {
+    fn advance(&mut self, index: usize, step: Option<Step>) -> Result<()> {
         self.ctx.go_on()?;
-        let member = &self.members[at];
+        let member = &self.members[index];
         let remote = member.conf.remote.clone();
         // Read it again: after a reconfig the server rewrites the file.
-        let mut conf = match self.args.dry_run {
-            true => member.conf.clone(),
-            false => Conf::read(&remote, &self.args.conf)?,
+        let mut conf = if self.args.dry_run {
+            member.conf.clone()
+        } else {
+            Conf::read(&remote, &self.args.conf)?
         };
         let next = towards(&conf.text, step, &member.wanted);
         let state = State::of(&next);
         if !state.marked {
             return Ok(());
         }
+
         let step = step.map(|step| step.max(state.step));
         let mut event = changes(&conf.text, &next).join(" ");
         event.push_str(if event.is_empty() { "restart" } else { ", restart" });
-        self.tell(at, step, &event)?;
+        self.tell(index, step, &event)?;
         if self.args.dry_run {
-            self.members[at].conf.text = in_force(&next);
+            self.members[index].conf.text = in_force(&next);
             return Ok(());
         }
-        let done = self.change(at, step, &mut conf, &next);
-        done.map_err(|failure| match self.ctx.go_on() {
+
+        let result = self.change(index, step, &mut conf, &next);
+        result.map_err(|failure| match self.ctx.go_on() {
             Err(interrupted) => interrupted,
             Ok(()) => Failure {
                 what: format!(
-                    "tls enable: {}; the remaining servers are unchanged: repair this one, then run the same command again",
+                    "tls enable: {}; the remaining servers are unchanged: repair this one, then \
+                     run the same command again",
                     failure.what
                 ),
                 ..failure
@@ -142,30 +151,32 @@ impl Enabling<'_, '_> {
 
     fn change(
         &mut self,
-        at: usize,
+        index: usize,
         step: Option<Step>,
         conf: &mut Conf,
         next: &Document,
     ) -> Result<()> {
-        self.copy_files(at, conf)?;
-        self.wait_until_safe(at, step)?;
+        self.copy_files(index, conf)?;
+        self.wait_until_safe(index, step)?;
         conf.write(next)?;
         conf.remote.run(&self.args.restart, b"")?;
-        self.wait_until_back(at, step)?;
+        self.wait_until_back(index, step)?;
+
         let mut conf = Conf::read(&conf.remote, &self.args.conf)?;
         let text = in_force(&conf.text);
         conf.write(&text)?;
-        self.members[at].conf = conf;
+        self.members[index].conf = conf;
         let is_table_step = step.is_some() && self.ctx.printer.output == Output::Table;
-        self.tell(at, step, if is_table_step { "back in sync" } else { BACK })
+        self.tell(index, step, if is_table_step { "back in sync" } else { IN_SYNC_EVENT })
     }
 
     /// Copies certificate and CA beside the settings, if these name none yet.
-    fn copy_files(&mut self, at: usize, conf: &Conf) -> Result<()> {
-        let member = &mut self.members[at];
+    fn copy_files(&mut self, index: usize, conf: &Conf) -> Result<()> {
+        let member = &mut self.members[index];
         let Some(file) = &member.copied else { return Ok(()) };
-        let read =
-            |path: &PathBuf| std::fs::read(path).map_err(|e| crate::base::host::of_file(path, &e));
+        let read = |path: &PathBuf| {
+            std::fs::read(path).map_err(|error| crate::base::host::of_file(path, &error))
+        };
         let data = State::of(&conf.text).data.unwrap_or_default();
         conf.write_ca(&member.wanted.ca, &read(&self.args.dir.join("ca.pem"))?)?;
         conf.write_key(&member.wanted.own, &data, &read(file)?)?;
@@ -177,100 +188,102 @@ impl Enabling<'_, '_> {
     /// text for a timeout.
     fn wait(
         &mut self,
-        at: usize,
+        index: usize,
         step: Option<Step>,
-        late: &str,
-        mut ask: impl FnMut(&Self) -> Option<String>,
+        timeout_message: &str,
+        mut reason_to_wait: impl FnMut(&Self) -> Option<String>,
     ) -> Result<()> {
-        let until = Instant::now() + Duration::from_secs(self.args.wait.into());
-        let mut told = String::new();
-        while let Some(why) = ask(self) {
+        let deadline = Instant::now() + Duration::from_secs(self.args.wait.into());
+        let mut last_reason = String::new();
+        while let Some(reason) = reason_to_wait(self) {
             self.ctx.go_on()?;
-            if Instant::now() >= until {
-                let failure = Failure::new(exit::NO, format!("{late}: {why}"));
-                return Err(at_host(&self.members[at].conf.remote, &failure));
+            if Instant::now() >= deadline {
+                let failure = Failure::new(exit::NO, format!("{timeout_message}: {reason}"));
+                return Err(at_host(&self.members[index].conf.remote, &failure));
             }
-            if why != told {
-                self.tell(at, step, &format!("waits: {why}"))?;
-                told = why;
+            if reason != last_reason {
+                self.tell(index, step, &format!("waits: {reason}"))?;
+                last_reason = reason;
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    fn wait_until_safe(&mut self, at: usize, step: Option<Step>) -> Result<()> {
+    fn wait_until_safe(&mut self, index: usize, step: Option<Step>) -> Result<()> {
         if step.is_none() {
             return Ok(());
         }
-        let id = self.members[at].id;
-        let servers = self.addresses(at);
-        let late = "it was not restarted, because the ensemble cannot do without it";
-        self.wait(at, step, late, |call| match of_id(call.ctx, id, &servers) {
+        let id = self.members[index].id;
+        let servers = self.addresses(index);
+        let timeout_message = "it was not restarted, because the ensemble cannot do without it";
+        self.wait(index, step, timeout_message, |rollout| match of_id(rollout.ctx, id, &servers) {
             Ok((true, _)) => None,
-            Ok((false, why)) => Some(why),
+            Ok((false, reason)) => Some(reason),
             Err(failure) => Some(failure.what),
         })
     }
 
     /// Waits until the server serves and has caught up with the others.
-    fn wait_until_back(&mut self, at: usize, step: Option<Step>) -> Result<()> {
-        let id = self.members[at].id;
-        let late = "it was restarted and does not come back; its log has the reason";
-        self.wait(at, step, late, |call| {
-            let Some(ensemble) = &call.ensemble else {
-                let status = call.survey.ask(&call.members[at].address).status;
-                return status.fault().map(|why| format!("the server {why}"));
+    fn wait_until_back(&mut self, index: usize, step: Option<Step>) -> Result<()> {
+        let id = self.members[index].id;
+        let timeout_message = "it was restarted and does not come back; its log has the reason";
+        self.wait(index, step, timeout_message, |rollout| {
+            let Some(ensemble) = &rollout.ensemble else {
+                let status = rollout.survey.ask(&rollout.members[index].address).status;
+                return status.fault().map(|reason| format!("the server {reason}"));
             };
-            let (stay, missing) = staying(&call.survey, ensemble);
-            (!stay.contains(&id)).then(|| format!("server {}", missing.join("; server ")))
+            let (in_sync, missing) = staying(&rollout.survey, ensemble);
+            (!in_sync.contains(&id)).then(|| format!("server {}", missing.join("; server ")))
         })
     }
 
     /// Checks that clients can connect with TLS, and prints the command for it.
     fn finish(&mut self) -> Result<()> {
         let file = |name: &str| self.args.dir.join(name);
-        let (mut open, mut faults) = (Vec::new(), Vec::new());
+        let mut reachable = Vec::new();
+        let mut faults = Vec::new();
         for member in &self.members {
             let state = State::of(&Conf::read(&member.conf.remote, &self.args.conf)?.text);
             // With certificates of another CA clients have files of their own.
-            let Some(port) =
-                state.port.filter(|_| state.shown.as_ref() == Some(&member.wanted.own))
-            else {
+            if state.shown.as_ref() != Some(&member.wanted.own) {
                 continue;
-            };
+            }
+            let Some(port) = state.port else { continue };
             let name = &member.conf.remote.name;
             let name = if name.contains(':') { format!("[{name}]") } else { name.clone() };
             let address = format!("{name}:{port}");
             match check::server(file("ca.pem"), file("client.pem"), &address) {
-                Ok(None) => open.push(address),
+                Ok(None) => reachable.push(address),
                 Ok(Some(fault)) | Err(Failure { what: fault, .. }) => {
                     faults.push(format!("{} by TLS at port {port}: {fault}", host(&address)));
                 }
             }
         }
+
         if !faults.is_empty() {
-            let what = format!(
-                "tls enable: all servers have their settings, and clients do not reach {}; is the port open \
-                 in the firewall?",
+            let message = format!(
+                "tls enable: all servers have their settings, and clients do not reach {}; is the \
+                 port open in the firewall?",
                 faults.join("; ")
             );
-            return Err(Failure::new(exit::NO, what));
+            return Err(Failure::new(exit::NO, message));
         }
+
         if self.ctx.printer.json() {
-            return self.ctx.printer.value(&json!({ "event": "done", "clients": open }));
+            return self.ctx.printer.value(&json!({ "event": "done", "clients": reachable }));
         }
         remark(
-            "the plain port for clients is still open; when they use TLS, remove clientPort and the ;PORT of \
-             each server's line from zoo.cfg, and restart one server at a time",
+            "the plain port for clients is still open; when they use TLS, remove clientPort and \
+             the ;PORT of each server's line from zoo.cfg, and restart one server at a time",
         );
+        if reachable.is_empty() {
+            return self.ctx.printer.line("TLS is on.");
+        }
         let dir = self.args.dir.display();
-        self.ctx.printer.line(&match open.is_empty() {
-            true => "TLS is on.".to_owned(),
-            false => format!(
-                "TLS is on. Clients: zkctl -s {} --ca {dir}/ca.pem --cert {dir}/client.pem ls /",
-                open.join(",")
-            ),
-        })
+        self.ctx.printer.line(&format!(
+            "TLS is on. Clients: zkctl -s {} --ca {dir}/ca.pem --cert {dir}/client.pem ls /",
+            reachable.join(",")
+        ))
     }
 }

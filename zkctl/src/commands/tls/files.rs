@@ -23,9 +23,10 @@ pub struct Conf {
 }
 
 /// A script that copies standard input to `$n`, and fails unless it has `bytes` bytes.
-fn taken(bytes: usize) -> String {
+fn receive_script(bytes: usize) -> String {
     format!(
-        "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection broke >&2; false; }}; }}"
+        "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection broke \
+         >&2; false; }}; }}"
     )
 }
 
@@ -37,12 +38,14 @@ impl Conf {
             sh_quoted(path)
         );
         let answer = remote.run(&script, b"")?;
-        let wrong =
-            |why: &str| Failure::new(exit::FAILED, format!("{}: {path}: {why}", remote.name));
-        let whole = answer.strip_suffix(b".").ok_or_else(|| wrong("it was not read to its end"))?;
-        let mut parts = whole.splitn(2, |byte| *byte == b'\n');
+        let invalid =
+            |reason: &str| Failure::new(exit::FAILED, format!("{}: {path}: {reason}", remote.name));
+        let contents =
+            answer.strip_suffix(b".").ok_or_else(|| invalid("it was not read to its end"))?;
+        let mut parts = contents.splitn(2, |byte| *byte == b'\n');
         let path = String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
-        let text = Document::parse(parts.next().unwrap_or_default()).map_err(|why| wrong(&why))?;
+        let text =
+            Document::parse(parts.next().unwrap_or_default()).map_err(|reason| invalid(&reason))?;
         Ok(Conf { remote: remote.clone(), path, text })
     }
 
@@ -55,12 +58,12 @@ impl Conf {
     pub fn write(&mut self, text: &Document) -> Result<()> {
         let bytes = text.bytes();
         let script = format!(
-            "f={} && n=$f.new && rm -f \"$n\" && cp -p \"$f\" \"$n\" && {} && \
-             {{ [ \"$(stat -c %u:%g \"$n\")\" = \"$(stat -c %u:%g \"$f\")\" ] || \
-             {{ echo \"$f belongs to another user: run it as root, or with --sudo\" >&2; false; }}; }} && \
-             zk-agent check-config \"$n\" > /dev/null && sync \"$n\" && mv -f \"$n\" \"$f\"",
+            "f={} && n=$f.new && rm -f \"$n\" && cp -p \"$f\" \"$n\" && {} && {{ [ \"$(stat -c \
+             %u:%g \"$n\")\" = \"$(stat -c %u:%g \"$f\")\" ] || {{ echo \"$f belongs to another \
+             user: run it as root, or with --sudo\" >&2; false; }}; }} && zk-agent check-config \
+             \"$n\" > /dev/null && sync \"$n\" && mv -f \"$n\" \"$f\"",
             sh_quoted(&self.path),
-            taken(bytes.len())
+            receive_script(bytes.len())
         );
         self.remote.run(&script, &bytes)?;
         text.clone_into(&mut self.text);
@@ -74,30 +77,33 @@ impl Conf {
              chown \"$u\" \"$n\" && sync \"$n\" && mv -f \"$n\" \"$f\"",
             sh_quoted(path),
             sh_quoted(data),
-            taken(bytes.len())
+            receive_script(bytes.len())
         );
         self.remote.run(&script, bytes).map(|_| ())
     }
 
     /// Writes the CA's certificate. Fails if the file holds another CA: other programs may use it.
     pub fn write_ca(&self, path: &str, bytes: &[u8]) -> Result<()> {
-        let there = self
+        let existing = self
             .remote
             .run(&format!("f={}; [ ! -e \"$f\" ] || cat \"$f\"", sh_quoted(path)), b"")?;
-        if there == bytes {
+        if existing == bytes {
             return Ok(());
         }
-        if !there.is_empty() {
-            let what = format!(
-                "{}: {path} belongs to another CA; give its folder with --dir, or remove the file if nothing uses it",
+        if !existing.is_empty() {
+            let message = format!(
+                "{}: {path} belongs to another CA; give its folder with --dir, or remove the file \
+                 if nothing uses it",
                 self.remote.name
             );
-            return Err(Failure::new(exit::EXISTS, what));
+            return Err(Failure::new(exit::EXISTS, message));
         }
+
         let script = format!(
-            "umask 022 && f={} && n=$f.new && rm -f \"$n\" && {} && sync \"$n\" && mv -f \"$n\" \"$f\"",
+            "umask 022 && f={} && n=$f.new && rm -f \"$n\" && {} && sync \"$n\" && mv -f \"$n\" \
+             \"$f\"",
             sh_quoted(path),
-            taken(bytes.len())
+            receive_script(bytes.len())
         );
         self.remote.run(&script, bytes).map(|_| ())
     }

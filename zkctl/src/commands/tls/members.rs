@@ -43,48 +43,52 @@ pub struct Members {
 }
 
 /// The name of the certificate in a folder that covers all of these hosts.
-fn certificate(dir: &Path, hosts: &[&str], all: &[String]) -> Result<String> {
-    let make = format!("zkctl tls init {} --dir {}", all.join(" "), dir.display());
+fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<String> {
+    let init_command = format!("zkctl tls init {} --dir {}", all_hosts.join(" "), dir.display());
     if !dir.join("ca.pem").exists() {
-        let what = format!("{}: no certificates; create them: {make}", dir.display());
-        return Err(Failure::new(exit::FAILED, what));
+        let message = format!("{}: no certificates; create them: {init_command}", dir.display());
+        return Err(Failure::new(exit::FAILED, message));
     }
-    let same = |a: &str, b: &str| match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
+
+    let is_same_host = |a: &str, b: &str| match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
         (Ok(a), Ok(b)) => a == b,
         _ => a.eq_ignore_ascii_case(b),
     };
-    let mut found = authority::issued(dir)?;
-    found.retain(|(subject, _)| subject.server);
-    let names =
-        |named: &[String]| hosts.iter().all(|host| named.iter().any(|name| same(host, name)));
-    let fits = found.iter().find(|(subject, _)| names(&subject.hosts));
-    match fits {
-        Some((subject, ends)) if *ends > now_s() => Ok(subject.name.clone()),
+    let mut issued = authority::issued(dir)?;
+    issued.retain(|(subject, _)| subject.server);
+    let covers_hosts = |named: &[String]| {
+        hosts.iter().all(|host| named.iter().any(|name| is_same_host(host, name)))
+    };
+    let matching = issued.iter().find(|(subject, _)| covers_hosts(&subject.hosts));
+    match matching {
+        Some((subject, expires_at_s)) if *expires_at_s > now_s() => Ok(subject.name.clone()),
         Some((subject, _)) => {
             let name = &subject.name;
-            let what = format!(
+            let message = format!(
                 "{}/{name}.pem has expired; renew it: zkctl tls renew {name} --dir {0}",
                 dir.display()
             );
-            Err(Failure::new(exit::FAILED, what))
+            Err(Failure::new(exit::FAILED, message))
         }
         None => {
-            let what = format!(
-                "{}: no certificate names {}, as the list of servers does; make others in a new folder: {make}-2",
+            let message = format!(
+                "{}: no certificate names {}, as the list of servers does; make others in a new \
+                 folder: {init_command}-2",
                 dir.display(),
                 hosts.join(" and ")
             );
-            Err(Failure::new(exit::FAILED, what))
+            Err(Failure::new(exit::FAILED, message))
         }
     }
 }
 
 /// Refuses an Apache server: it has other files and another unit.
-fn check_kind(ctx: &Context<'_>, address: &str) -> Result<()> {
-    let what = match ask(address, "srvr", limit(ctx)) {
+fn check_is_zk_agent(ctx: &Context<'_>, address: &str) -> Result<()> {
+    let message = match ask(address, "srvr", limit(ctx)) {
         Answer::Text(text) => match ServerStatus::parse(&text) {
             status if status.version.is_some() && !status.is_zk_agent() => {
-                "not a zk-agent; change this ensemble by hand, see docs/SECURITY.md, Between servers"
+                "not a zk-agent; change this ensemble by hand, see docs/SECURITY.md, Between \
+                 servers"
                     .to_owned()
             }
             _ => return Ok(()),
@@ -93,7 +97,7 @@ fn check_kind(ctx: &Context<'_>, address: &str) -> Result<()> {
         // The quorum is checked before each restart.
         Answer::NotServing | Answer::Unreached(_) => return Ok(()),
     };
-    Err(Failure::new(exit::FAILED, format!("tls enable {address}: {what}")))
+    Err(Failure::new(exit::FAILED, format!("tls enable {address}: {message}")))
 }
 
 impl Member {
@@ -101,22 +105,23 @@ impl Member {
         args: &Enable,
         (id, address): (i64, String),
         hosts: &[&str],
-        all: &[String],
+        all_hosts: &[String],
     ) -> Result<Member> {
         let remote = Remote::new(hosts[0], args.ssh.as_deref(), args.sudo)?;
         let conf = Conf::read(&remote, &args.conf)?;
         let state = State::of(&conf.text);
-        let lacks_own = state.own.is_none() && id != 0;
-        let lacks = lacks_own || !state.clients && state.shown.is_none();
-        let name = match certificate(&args.dir, hosts, all) {
+        let needs_quorum_certificate = state.own.is_none() && id != 0;
+        let needs_certificate = needs_quorum_certificate || !state.clients && state.shown.is_none();
+        let name = match find_certificate(&args.dir, hosts, all_hosts) {
             Ok(name) => name,
-            Err(failure) if lacks => return Err(failure),
+            Err(failure) if needs_certificate => return Err(failure),
             // It has certificates of its own.
             Err(_) => hosts[0].to_owned(),
         };
         let file = format!("{name}.pem");
-        let (own, ca) = (conf.beside(&file), conf.beside("ca.pem"));
-        let copied = lacks.then(|| args.dir.join(&file));
+        let own = conf.beside(&file);
+        let ca = conf.beside("ca.pem");
+        let copied = needs_certificate.then(|| args.dir.join(&file));
         Ok(Member { id, address, conf, wanted: Wanted { port: args.port, own, ca }, copied })
     }
 }
@@ -140,25 +145,28 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
     // The session's server will be restarted.
     ctx.close()?;
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
-        check_kind(ctx, &named[0])?;
+        check_is_zk_agent(ctx, &named[0])?;
         let name = match host(&named[0]) {
             // Other machines cannot use "localhost".
             "localhost" => nix::unistd::gethostname().unwrap_or_default().display().to_string(),
             name => name.to_owned(),
         };
-        let found =
+        let member =
             Member::find(args, (0, named[0].clone()), &[&name], std::slice::from_ref(&name))?;
-        return Ok(Members { ensemble: None, list: vec![found] });
+        return Ok(Members { ensemble: None, list: vec![member] });
     };
+
     let voters = ensemble.voters().count();
     if voters < 3 {
-        let what = format!(
-            "tls enable: the ensemble has {voters} voters, and stops when one of them is restarted; add \
-             one with zkctl cluster join, or change it by hand, see docs/SECURITY.md, Between servers"
+        let message = format!(
+            "tls enable: the ensemble has {voters} voters, and stops when one of them is \
+             restarted; add one with zkctl cluster join, or change it by hand, see \
+             docs/SECURITY.md, Between servers"
         );
-        return Err(Failure::new(exit::NO, what));
+        return Err(Failure::new(exit::NO, message));
     }
-    let all: Vec<String> = ensemble
+
+    let all_hosts: Vec<String> = ensemble
         .servers
         .keys()
         .flat_map(|id| hosts_of(&ensemble, *id))
@@ -167,11 +175,11 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
     let mut list = Vec::new();
     for Seen { id, address, status, .. } in Survey::new(ctx)?.members(&ensemble) {
         let address = address.ok_or_else(|| {
-            let why = status.fault().unwrap_or_default();
-            Failure::new(exit::NO, format!("tls enable: server {id} is {why}"))
+            let reason = status.fault().unwrap_or_default();
+            Failure::new(exit::NO, format!("tls enable: server {id} is {reason}"))
         })?;
-        check_kind(ctx, &address)?;
-        list.push(Member::find(args, (id, address), &hosts_of(&ensemble, id), &all)?);
+        check_is_zk_agent(ctx, &address)?;
+        list.push(Member::find(args, (id, address), &hosts_of(&ensemble, id), &all_hosts)?);
     }
     check_stores(&list)?;
     Ok(Members { ensemble: Some(ensemble), list })
@@ -179,25 +187,21 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
 
 /// Servers with certificates of another CA would refuse those that get ours.
 fn check_stores(list: &[Member]) -> Result<()> {
-    let mut own = Vec::new();
-    for member in list {
-        own.push(State::of(&member.conf.text).own);
-    }
-    let theirs = list
-        .iter()
-        .zip(&own)
-        .find(|(member, own)| own.as_ref().is_some_and(|own| *own != member.wanted.own));
-    let none = list.iter().zip(&own).find(|(_, own)| own.is_none());
-    match (theirs, none) {
-        (Some((theirs, own)), Some((none, _))) => {
-            let what = format!(
-                "tls enable: server {} has ssl.quorum.keyStore.location={} and server {} has none; name \
-                 certificates of the same CA on all servers, or on none",
-                theirs.id,
-                own.as_deref().unwrap_or_default(),
-                none.id
+    let key_stores: Vec<_> = list.iter().map(|member| State::of(&member.conf.text).own).collect();
+    let custom = list.iter().zip(&key_stores).find(|(member, key_store)| {
+        key_store.as_ref().is_some_and(|key_store| *key_store != member.wanted.own)
+    });
+    let unconfigured = list.iter().zip(&key_stores).find(|(_, key_store)| key_store.is_none());
+    match (custom, unconfigured) {
+        (Some((custom, key_store)), Some((unconfigured, _))) => {
+            let message = format!(
+                "tls enable: server {} has ssl.quorum.keyStore.location={} and server {} has \
+                 none; name certificates of the same CA on all servers, or on none",
+                custom.id,
+                key_store.as_deref().unwrap_or_default(),
+                unconfigured.id
             );
-            Err(Failure::new(exit::NO, what))
+            Err(Failure::new(exit::NO, message))
         }
         _ => Ok(()),
     }

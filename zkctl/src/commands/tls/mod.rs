@@ -69,12 +69,12 @@ pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
     }
 }
 
-fn servers(args: &Init) -> Result<Vec<Subject>> {
+fn server_subjects(args: &Init) -> Result<Vec<Subject>> {
     let mut subjects: Vec<Subject> = Vec::new();
-    let also = args.also.iter().map(|name| plain_name(name)).collect::<Result<Vec<_>>>()?;
+    let also = args.also.iter().map(|name| validate_name(name)).collect::<Result<Vec<_>>>()?;
     for host in &args.hosts {
-        let hosts = [hosts_of(host), also.clone()].concat();
-        let subject = Subject { name: plain_name(host)?, hosts, server: true };
+        let hosts = [names_and_addresses(host), also.clone()].concat();
+        let subject = Subject { name: validate_name(host)?, hosts, server: true };
         if subjects.iter().any(|other| other.name == subject.name) {
             return Err(Failure::usage(format!("tls: {host} is given twice")));
         }
@@ -105,7 +105,7 @@ pub fn for_localhost(dir: &Path) -> Result<()> {
 }
 
 fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
-    let mut subjects = servers(args)?;
+    let mut subjects = server_subjects(args)?;
     subjects.push(Subject { name: "client".to_owned(), hosts: Vec::new(), server: false });
     let named = addresses(&ctx.target.servers)?;
     let port = named[0].rsplit(':').next().expect("an address has a port");
@@ -114,15 +114,18 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     for subject in &subjects {
         files.push(authority.issue(subject, args.days, false)?);
     }
+
     if ctx.printer.json() {
         return ctx.printer.list(files.iter().map(|file| json!(file)).collect());
     }
-    let (dir, first) = (args.dir.display(), &subjects[0].name);
+    let dir = args.dir.display();
+    let first = &subjects[0].name;
     ctx.printer.text(&format!(
         "{dir}/ca.key signs everything else: keep it off the servers, and keep a copy.\n\
          Servers that run get the files and TLS by one command:\n\n\
          zkctl -s {first}:{port} tls enable --dir {dir}\n\n\
-         By hand: copy {dir}/ca.pem to each host, and to each its own file, readable by the user zk-agent alone.\n\
+         By hand: copy {dir}/ca.pem to each host, and to each its own file, readable by the user \
+         zk-agent alone.\n\
          On {first} these lines of zoo.cfg open a port for TLS:\n\n\
          secureClientPort=2281\n\
          ssl.keyStore.location=/etc/zk-agent/{first}.pem\n\
@@ -133,7 +136,7 @@ fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
 }
 
 fn host(ctx: &mut Context<'_>, args: &HostArgs) -> Result<()> {
-    let subjects = servers(&args.certificates)?;
+    let subjects = server_subjects(&args.certificates)?;
     let authority = Authority::open(&args.certificates.dir)?;
     let mut files = Vec::new();
     for subject in &subjects {
@@ -171,7 +174,7 @@ fn replace_host(authority: &Authority, subject: &Subject, days: u32) -> Result<P
 }
 
 fn client(ctx: &mut Context<'_>, args: &Client) -> Result<()> {
-    let subject = Subject { name: plain_name(&args.name)?, hosts: Vec::new(), server: false };
+    let subject = Subject { name: validate_name(&args.name)?, hosts: Vec::new(), server: false };
     let file = Authority::open(&args.dir)?.issue(&subject, args.days, false)?;
     ctx.printer.list(vec![json!(file)])
 }
@@ -181,15 +184,17 @@ fn renew(ctx: &mut Context<'_>, args: &Renew) -> Result<()> {
     let mut issued = authority::issued(&args.dir)?;
     for name in &args.names {
         if !issued.iter().any(|(subject, _)| subject.name == *name) {
-            let what = format!("tls renew {name}: {} has no {name}.pem", args.dir.display());
-            return Err(Failure::usage(what));
+            let message = format!("tls renew {name}: {} has no {name}.pem", args.dir.display());
+            return Err(Failure::usage(message));
         }
     }
     issued.retain(|(subject, _)| args.names.is_empty() || args.names.contains(&subject.name));
+
     let mut rows = Vec::new();
     // Renewing everything must not give a revoked client its access back.
-    let revoked = args.names.is_empty().then(|| RevocationList::open(&authority)).transpose()?;
-    for (subject, ended) in issued {
+    let revoked =
+        if args.names.is_empty() { Some(RevocationList::open(&authority)?) } else { None };
+    for (subject, old_expiry) in issued {
         let name = &subject.name;
         if let Some(revoked) = &revoked
             && revoked.contains(&authority::read(&authority.file_of(name))?)
@@ -198,30 +203,30 @@ fn renew(ctx: &mut Context<'_>, args: &Renew) -> Result<()> {
             continue;
         }
         let file = authority.issue(&subject, args.days, true)?;
-        let ends = certificate::day(authority::read(&file)?.not_after);
-        rows.push(vec![json!(file), json!(certificate::day(ended)), json!(ends)]);
+        let new_expiry = certificate::day(authority::read(&file)?.not_after);
+        rows.push(vec![json!(file), json!(certificate::day(old_expiry)), json!(new_expiry)]);
     }
     ctx.printer.rows(&["file", "ended", "ends"], rows)
 }
 
 /// Checks that a name can be used as a file name.
-fn plain_name(name: &str) -> Result<String> {
-    let known = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
-    match !name.is_empty() && !name.starts_with('.') && name.chars().all(known) && name != "ca" {
-        true => Ok(name.to_owned()),
-        false => Err(Failure::usage(format!(
+fn validate_name(name: &str) -> Result<String> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+    if name.is_empty() || name.starts_with('.') || !name.chars().all(is_allowed) || name == "ca" {
+        return Err(Failure::usage(format!(
             "tls: {name:?} is not a valid certificate name; use letters, digits, dots and dashes"
-        ))),
+        )));
     }
+    Ok(name.to_owned())
 }
 
 /// The host's name, and the addresses that it resolves to on this machine.
-fn hosts_of(host: &str) -> Vec<String> {
+fn names_and_addresses(host: &str) -> Vec<String> {
     let mut hosts = vec![host.to_owned()];
     if host.parse::<IpAddr>().is_err()
-        && let Ok(found) = (host, 0).to_socket_addrs()
+        && let Ok(resolved) = (host, 0).to_socket_addrs()
     {
-        for address in found {
+        for address in resolved {
             let text = address.ip().to_string();
             if !hosts.contains(&text) {
                 hosts.push(text);

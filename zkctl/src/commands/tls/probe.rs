@@ -15,11 +15,11 @@ use crate::ensemble::client_addresses::joined;
 use crate::session::four_letter::connect;
 
 /// Time for a server to answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a refusal of our certificate when no word is sent.
-const REFUSAL: Duration = Duration::from_secs(1);
+const ALERT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A certificate that expires within this many days is reported.
-const SOON_DAYS: i64 = 14;
+const EXPIRY_WARNING_DAYS: i64 = 14;
 const DAY_S: i64 = 86_400;
 
 /// A certificate and what is wrong with it.
@@ -45,7 +45,8 @@ pub fn open(trust: Option<Store<'_>>, key: Option<Store<'_>>) -> Result<Settings
     }
     if let Some((path, password)) = key {
         let identity = read(path, |bytes| store::identity(bytes, &password))?.value;
-        (settings.chain, settings.key) = (identity.chain, Some(identity.key));
+        settings.chain = identity.chain;
+        settings.key = Some(identity.key);
     }
     Ok(settings)
 }
@@ -60,36 +61,39 @@ pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Info> {
 
 /// Pairs a certificate with `fault`, or else with a warning about its expiry.
 pub fn verified(info: Info, fault: Option<String>) -> Found {
-    let ending = match (info.not_after - now_s()).div_euclid(DAY_S) {
+    let expiry_warning = match (info.not_after - now_s()).div_euclid(DAY_S) {
         ..0 => Some("it has expired".to_owned()),
-        left @ 0..=SOON_DAYS => Some(format!("it ends in {left} days")),
+        days_left @ 0..=EXPIRY_WARNING_DAYS => Some(format!("it ends in {days_left} days")),
         _ => None,
     };
-    Ok((info, fault.or(ending.map(|text| text + "; issue a new one by zkctl tls renew"))))
+    Ok((info, fault.or(expiry_warning.map(|text| text + "; issue a new one by zkctl tls renew"))))
 }
 
 /// Connects, sends `word`, and returns the certificate of the server.
 pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<Info> {
-    let shaken = || {
-        let sealed = Client::new(settings).and_then(|client| client.open(host));
-        let mut sealed = sealed.map_err(io::Error::other)?;
-        let mut stream = connect(&joined(host, &port.to_string()), PATIENCE)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        if !sealed.shake_hands(&mut stream)? {
+    let handshake = || {
+        let session = Client::new(settings).and_then(|client| client.open(host));
+        let mut session = session.map_err(io::Error::other)?;
+        let mut stream = connect(&joined(host, &port.to_string()), REPLY_TIMEOUT)?;
+        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
+        if !session.shake_hands(&mut stream)? {
             return Err(ErrorKind::TimedOut.into());
         }
         // With TLS 1.3 a server refuses our certificate only now. Its alert can be read even if the write fails.
-        let _ = sealed.write(&mut stream, word);
-        stream.set_read_timeout(Some(if word.is_empty() { REFUSAL } else { PATIENCE }))?;
-        match sealed.read(&mut stream, &mut [0; 16]) {
+        let _ = session.write(&mut stream, word);
+        let read_timeout = if word.is_empty() { ALERT_TIMEOUT } else { REPLY_TIMEOUT };
+        stream.set_read_timeout(Some(read_timeout))?;
+        match session.read(&mut stream, &mut [0; 16]) {
             Err(error) if error.kind() == ErrorKind::InvalidData => Err(error),
-            _ => Ok(sealed),
+            _ => Ok(session),
         }
     };
-    let sealed = shaken().map_err(|error| {
-        let ended = [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
-        let hint = if ended { "; this port may take no TLS yet" } else { "" };
+
+    let session = handshake().map_err(|error| {
+        let was_closed =
+            [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&error.kind());
+        let hint = if was_closed { "; this port may take no TLS yet" } else { "" };
         Failure::new(exit::NOT_REACHED, format!("{error}{hint}"))
     })?;
-    leaf(sealed.certificates().unwrap_or_default())
+    leaf(session.certificates().unwrap_or_default())
 }

@@ -11,12 +11,12 @@ use crate::base::host;
 use crate::base::quoting::sh_quoted;
 
 /// Longest answer of a script, in bytes: a file with settings.
-const ANSWER_BYTES_MAX: u64 = 4 << 20;
+const OUTPUT_BYTES_MAX: u64 = 4 << 20;
 /// Bytes of standard error that are kept.
 const ERROR_BYTES_MAX: u64 = 4 << 10;
 /// The first line that each script prints. Earlier output, such as a greeting, is from the login
 /// shell.
-const BEGIN: &str = "zkctl-script-begins";
+const OUTPUT_MARKER: &str = "zkctl-script-begins";
 /// The exit code of ssh when it cannot connect or log in.
 const SSH_FAILED: i32 = 255;
 
@@ -33,11 +33,11 @@ pub struct Remote {
 impl Remote {
     /// A host by its name; `transport` instead of `ssh`, for this host too.
     pub fn new(name: &str, transport: Option<&str>, sudo: bool) -> Result<Remote> {
-        let known = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
         // A host's name from the ensemble's configuration must not be taken by ssh for an option.
-        if name.is_empty() || name.starts_with('-') || !name.chars().all(known) {
-            let what = format!("{name:?} is not a valid host name; correct its server line");
-            return Err(Failure::new(exit::FAILED, what));
+        if name.is_empty() || name.starts_with('-') || !name.chars().all(is_allowed) {
+            let message = format!("{name:?} is not a valid host name; correct its server line");
+            return Err(Failure::new(exit::FAILED, message));
         }
         let is_here = name == "localhost" || host::is_here(name);
         let transport = match transport {
@@ -61,48 +61,54 @@ impl Remote {
 
     /// Runs a script and returns its standard output.
     pub fn run(&self, script: &str, input: &[u8]) -> Result<Vec<u8>> {
-        let failed = |why: &str| Failure::new(exit::FAILED, format!("{}: {why}", self.name));
-        let mut command = self.command(&format!("echo {BEGIN}; {script}"));
+        let failed = |reason: &str| Failure::new(exit::FAILED, format!("{}: {reason}", self.name));
+        let mut command = self.command(&format!("echo {OUTPUT_MARKER}; {script}"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| failed(&error.to_string()))?;
+
         let mut stdin = child.stdin.take().expect("it is piped");
         let stdout = child.stdout.take().expect("it is piped");
         let stderr = child.stderr.take().expect("it is piped");
         let (out, error) = std::thread::scope(|scope| {
-            let error = scope.spawn(|| first(stderr, ERROR_BYTES_MAX));
+            let error = scope.spawn(|| read_limited(stderr, ERROR_BYTES_MAX));
             // A script that fails may not read it all; its exit code is what counts.
-            scope.spawn(move || drop(stdin.write_all(input)));
-            let out = first(stdout, ANSWER_BYTES_MAX);
+            scope.spawn(move || {
+                let _ = stdin.write_all(input);
+            });
+            let out = read_limited(stdout, OUTPUT_BYTES_MAX);
             (out, error.join().expect("reading does not panic"))
         });
+
         let status = child.wait().map_err(|error| failed(&error.to_string()))?;
         if status.success() {
-            let begin = format!("{BEGIN}\n");
-            let at = out.windows(begin.len()).position(|bytes| bytes == begin.as_bytes());
-            let answer = at.map(|at| out[at + begin.len()..].to_vec());
+            let marker = format!("{OUTPUT_MARKER}\n");
+            let index = out.windows(marker.len()).position(|bytes| bytes == marker.as_bytes());
+            let answer = index.map(|index| out[index + marker.len()..].to_vec());
             return answer
                 .ok_or_else(|| failed("the login there runs no commands; use one with a shell"));
         }
+
         let error = String::from_utf8_lossy(&error);
-        let why = error.trim().trim_end_matches('.');
-        let mut why = if why.is_empty() { status.to_string() } else { why.replace('\n', "; ") };
+        let reason = error.trim().trim_end_matches('.');
+        let mut reason =
+            if reason.is_empty() { status.to_string() } else { reason.replace('\n', "; ") };
         if self.transport.is_some() && status.code() == Some(SSH_FAILED) {
-            why += &format!(
-                "; run ssh {} once to accept its host key, and let root log in there by an ssh key, or \
-                 give --ssh 'ssh -l USER' --sudo",
+            reason += &format!(
+                "; run ssh {} once to accept its host key, and let root log in there by an ssh \
+                 key, or give --ssh 'ssh -l USER' --sudo",
                 self.name
             );
         }
-        Err(failed(&why))
+        Err(failed(&reason))
     }
 }
 
 /// Returns the first `bytes_max` bytes. The rest is discarded, so that the writer does not block.
-fn first(mut from: impl Read, bytes_max: u64) -> Vec<u8> {
+fn read_limited(mut reader: impl Read, bytes_max: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     // The exit code shows a failure.
-    let _ = from.by_ref().take(bytes_max).read_to_end(&mut bytes);
-    let _ = std::io::copy(&mut from, &mut std::io::sink());
+    let _ = reader.by_ref().take(bytes_max).read_to_end(&mut bytes);
+    let _ = std::io::copy(&mut reader, &mut std::io::sink());
     bytes
 }
 

@@ -40,30 +40,31 @@ pub fn run(ctx: &mut Context<'_>, args: &RevokeArgs) -> Result<()> {
 fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<CertificateSerial>> {
     let dir = authority.dir();
     let recorded = serials::issued_to(dir, target);
-    let mut found =
+    let mut serial_numbers =
         BTreeSet::from_iter(recorded.map_err(|error| failed(&serials::path(dir), error))?);
     let current = authority.file_of(target);
     if !target.contains('/') && current.exists() {
-        found.insert(serial_in_file(authority, &current)?);
+        serial_numbers.insert(serial_in_file(authority, &current)?);
     }
-    found.extend(serials_with_common_name(authority, target)?);
-    if found.is_empty() {
+    serial_numbers.extend(serials_with_common_name(authority, target)?);
+    if serial_numbers.is_empty() {
         if !Path::new(target).exists() {
             return Err(Failure::usage(format!(
-                "tls revoke {target}: {} has no certificate with this name, and there is no such file",
+                "tls revoke {target}: {} has no certificate with this name, and there is no such \
+                 file",
                 dir.display()
             )));
         }
-        found.insert(serial_in_file(authority, Path::new(target))?);
+        serial_numbers.insert(serial_in_file(authority, Path::new(target))?);
     }
-    Ok(found)
+    Ok(serial_numbers)
 }
 
 /// Finds a name's certificates in the CA's directory, whatever their files are called.
 fn serials_with_common_name(authority: &Authority, name: &str) -> Result<Vec<CertificateSerial>> {
     let dir = authority.dir();
     let subject = format!("CN={name}");
-    let mut found = Vec::new();
+    let mut serial_numbers = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, error))? {
         let path = entry.map_err(|error| failed(dir, error))?.path();
         if path.is_file()
@@ -71,10 +72,10 @@ fn serials_with_common_name(authority: &Authority, name: &str) -> Result<Vec<Cer
             && certificate.subject == subject
             && authority.has_issued(&certificate)
         {
-            found.push(serial_in_file(authority, &path)?);
+            serial_numbers.push(serial_in_file(authority, &path)?);
         }
     }
-    Ok(found)
+    Ok(serial_numbers)
 }
 
 fn serial_in_file(authority: &Authority, path: &Path) -> Result<CertificateSerial> {

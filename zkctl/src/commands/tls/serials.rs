@@ -22,7 +22,7 @@ impl CertificateSerial {
     }
 
     fn from_hex(text: &str) -> Option<CertificateSerial> {
-        let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+        let byte = |index: usize| u8::from_str_radix(text.get(index..index + 2)?, 16).ok();
         (0..text.len()).step_by(2).map(byte).collect::<Option<_>>().map(CertificateSerial)
     }
 }

@@ -7,10 +7,10 @@
 use zk_wire::properties::Document;
 
 /// Is in the file from the change until the restarted server serves.
-const MARK: &str = "# zkctl tls enable: the server has to be restarted for this file";
+const RESTART_MARKER: &str = "# zkctl tls enable: the server has to be restarted for this file";
 
-const DIALS: &str = "sslQuorum";
-const TAKES_BOTH: &str = "portUnification";
+const SSL_QUORUM: &str = "sslQuorum";
+const PORT_UNIFICATION: &str = "portUnification";
 const SECURE_PORT: &str = "secureClientPort";
 
 /// How a server speaks with the others.
@@ -63,69 +63,75 @@ pub struct State {
 
 impl State {
     /// Reads a `zoo.cfg`.
-    pub fn of(text: &Document) -> State {
-        let step = match (text.is_on(DIALS), text.is_on(TAKES_BOTH)) {
+    pub fn of(config: &Document) -> State {
+        let step = match (config.is_on(SSL_QUORUM), config.is_on(PORT_UNIFICATION)) {
             (false, false) => Step::Plain,
             (false, true) => Step::TakesBoth,
             (true, true) => Step::Dials,
             (true, false) => Step::Only,
         };
-        let port = text.value(SECURE_PORT).filter(|port| *port != "0").map(str::to_owned);
+        let port = config.value(SECURE_PORT).filter(|port| *port != "0").map(str::to_owned);
         State {
             step,
-            clients: port.is_some() || text.is_on("client.portUnification"),
+            clients: port.is_some() || config.is_on("client.portUnification"),
             port,
-            shown: text.path("ssl.keyStore.location"),
-            marked: text.has_comment(MARK),
-            own: text.path("ssl.quorum.keyStore.location"),
-            data: text.path("dataDir"),
+            shown: config.path("ssl.keyStore.location"),
+            marked: config.has_comment(RESTART_MARKER),
+            own: config.path("ssl.quorum.keyStore.location"),
+            data: config.path("dataDir"),
         }
     }
 }
 
 /// Names the stores of a family where the file names none.
-fn name_stores(text: &mut Document, family: &str, wanted: &Wanted) {
+fn configure_stores(config: &mut Document, family: &str, wanted: &Wanted) {
     let names = ["keyStore", "trustStore"].map(|store| format!("{family}{store}.location"));
-    if names.iter().all(|name| text.value(name).is_none()) {
-        text.set(&names[0], &wanted.own);
-        text.set(&names[1], &wanted.ca);
+    if names.iter().all(|name| config.value(name).is_none()) {
+        config.set(&names[0], &wanted.own);
+        config.set(&names[1], &wanted.ca);
     }
 }
 
 /// The text for a step, with a TLS port for clients; marked if anything changes. `step` is `None` for
 /// a standalone server.
-pub fn towards(text: &Document, step: Option<Step>, wanted: &Wanted) -> Document {
-    let before = State::of(text);
+pub fn towards(config: &Document, step: Option<Step>, wanted: &Wanted) -> Document {
+    let before = State::of(config);
     let step = step.unwrap_or(Step::Plain);
-    let mut next = text.clone();
+    let mut next = config.clone();
     if !before.clients {
         next.set(SECURE_PORT, &wanted.port.to_string());
-        name_stores(&mut next, "ssl.", wanted);
+        configure_stores(&mut next, "ssl.", wanted);
     }
     if step > before.step {
-        name_stores(&mut next, "ssl.quorum.", wanted);
-        for (key, is_on) in [(DIALS, step >= Step::Dials), (TAKES_BOTH, step < Step::Only)] {
-            if is_on { next.set(key, "true") } else { next.remove(|own| own == key) }
+        configure_stores(&mut next, "ssl.quorum.", wanted);
+        for (key, is_on) in
+            [(SSL_QUORUM, step >= Step::Dials), (PORT_UNIFICATION, step < Step::Only)]
+        {
+            if is_on {
+                next.set(key, "true");
+            } else {
+                next.remove(|existing| existing == key);
+            }
         }
     }
-    if next != *text && !before.marked {
-        next.add_comment(MARK);
+    if next != *config && !before.marked {
+        next.add_comment(RESTART_MARKER);
     }
     next
 }
 
 /// The text without the mark.
-pub fn in_force(text: &Document) -> Document {
-    let mut text = text.clone();
-    text.remove_comment(MARK);
-    text
+pub fn in_force(config: &Document) -> Document {
+    let mut config = config.clone();
+    config.remove_comment(RESTART_MARKER);
+    config
 }
 
 /// The removed and added entries, for display.
 pub fn changes(before: &Document, after: &Document) -> Vec<String> {
     let only_in = |one: &Document, other: &Document, sign: char| -> Vec<String> {
-        let own = one.entries().filter(|entry| !other.entries().any(|known| known == *entry));
-        own.map(|(key, value)| format!("{sign}{key}={value}")).collect()
+        let unique = one.entries().filter(|entry| !other.entries().any(|known| known == *entry));
+        unique.map(|(key, value)| format!("{sign}{key}={value}")).collect()
     };
     [only_in(before, after, '-'), only_in(after, before, '+')].concat()
 }
@@ -136,8 +142,8 @@ mod tests {
 
     const PLAIN: &str = "# ours\ndataDir=/d\n\nsslQuorum = false\nserver.1=a:1:2;2181";
 
-    fn file(text: &str) -> Document {
-        Document::parse(text.as_bytes()).unwrap()
+    fn file(config: &str) -> Document {
+        Document::parse(config.as_bytes()).unwrap()
     }
 
     fn wanted() -> Wanted {
@@ -147,17 +153,17 @@ mod tests {
     /// Goal: the file goes through the steps of the table, one at a time, and keeps every other line.
     #[test]
     fn a_file_goes_from_row_to_row() {
-        let mut text = file(PLAIN);
+        let mut config = file(PLAIN);
         for step in Step::STEPS {
-            let next = towards(&text, Some(step), &wanted());
+            let next = towards(&config, Some(step), &wanted());
             let state = State::of(&next);
             assert_eq!((state.step, state.clients, state.marked), (step, true, true), "{next:?}");
             assert_eq!(towards(&next, Some(step), &wanted()), next, "once is enough");
-            text = in_force(&next);
-            assert!(!State::of(&text).marked);
+            config = in_force(&next);
+            assert!(!State::of(&config).marked);
         }
         assert_eq!(
-            text.bytes(),
+            config.bytes(),
             b"# ours\ndataDir=/d\n\nserver.1=a:1:2;2181\nsecureClientPort=2281\n\
              ssl.keyStore.location=/e/a.pem\nssl.trustStore.location=/e/ca.pem\n\
              ssl.quorum.keyStore.location=/e/a.pem\nssl.quorum.trustStore.location=/e/ca.pem\n\
