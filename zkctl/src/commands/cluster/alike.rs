@@ -1,4 +1,4 @@
-//! Checks that this host's TLS and logins go with those of the other members.
+//! Checks that this host's TLS and authentication settings are compatible with the other members.
 
 use std::io::{Read, Write};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::session::conn::{Conn, Target};
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
 
-/// Time limit for the answer of an election port.
+/// How long to wait for a reply from an election port.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A TLS handshake record that contains a ClientHello without a body.
@@ -41,7 +41,7 @@ fn missing_protection(local: &Local<'_>, protection: &str) -> Failure {
     Failure::new(exit::NO, message)
 }
 
-/// Refuses a host that would serve the data to clients which the members turn away.
+/// Fails if this host would serve clients that the existing members reject.
 pub fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool) -> Result<()> {
     let target = &ctx.target;
     let members_require_login = || {
@@ -56,7 +56,7 @@ pub fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool)
     if !has_tls && is_tls_only { Err(missing_protection(local, "TLS")) } else { Ok(()) }
 }
 
-/// Refuses a host that no serving member would talk to.
+/// Fails if no serving member would accept this host's quorum TLS and SASL settings.
 pub fn check_quorum_settings(local: &Local<'_>, seen: &[Seen]) -> Result<()> {
     let requirements: Vec<_> = seen
         .iter()
@@ -66,7 +66,8 @@ pub fn check_quorum_settings(local: &Local<'_>, seen: &[Seen]) -> Result<()> {
     check_requirements(local, &requirements)
 }
 
-/// The checks for a new member whose fellows may have no quorum yet. Returns warnings.
+/// Compares a new member's security settings with peers that may not have a quorum yet. Returns a
+/// warning for each difference that is not fatal.
 pub fn check_against(local: &Local<'_>, others: &[Other]) -> Result<Vec<String>> {
     let has_tls = local.settings.is_on("sslQuorum");
     let needed = others.iter().map(|other| match &other.info {
@@ -96,7 +97,7 @@ pub fn check_against(local: &Local<'_>, others: &[Other]) -> Result<Vec<String>>
     Ok(warnings)
 }
 
-/// Whether a port answers an empty ClientHello with an alert, as only TLS does.
+/// Detects a TLS port by sending an empty ClientHello, which a TLS server answers with an alert.
 fn speaks_tls(address: &str) -> bool {
     let mut record_type = [0];
     let exchange = connect(address, REPLY_TIMEOUT).and_then(|mut stream| {
@@ -107,7 +108,10 @@ fn speaks_tls(address: &str) -> bool {
     exchange.is_ok() && record_type == [ALERT_RECORD_TYPE]
 }
 
-/// The members may differ while TLS or SASL is being switched on, so one that fits, or is unknown, is enough.
+/// Fails if this host is incompatible with every member.
+///
+/// Members can differ while TLS or SASL is being enabled, so the check passes if one member is
+/// compatible or has unknown requirements.
 fn check_requirements(local: &Local<'_>, members: &[Option<PeerRequirements>]) -> Result<()> {
     let all = |predicate: fn(PeerRequirements) -> bool| {
         !members.is_empty() && members.iter().all(|member| member.is_some_and(predicate))

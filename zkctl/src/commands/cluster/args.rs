@@ -1,4 +1,4 @@
-//! The arguments of `cluster`, and the lines of members that they describe.
+//! Defines the arguments of `zkctl cluster`, and builds memberships from them.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use crate::base::failure::{Failure, Result};
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::client_addresses::joined;
 
-/// Stop and start, because systemd keeps the old ports open over a restart.
+/// The default start command. It avoids `systemctl restart`, which keeps the old ports open.
 pub const START: &str = "systemctl stop zk-agent && systemctl start zk-agent";
 pub const STOP: &str = "systemctl stop zk-agent";
 pub const RELOAD: &str = "systemctl reload zk-agent";
@@ -17,7 +17,7 @@ pub const DATA: &str = "/var/lib/zk-agent";
 const CLIENT_PORT: u16 = 2181;
 const PORTS: &str = "2888:3888";
 
-/// Sets up and changes an ensemble.
+/// The subcommands that set up and change an ensemble.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ClusterCommand {
     /// Create a new ensemble; run the same command on each host
@@ -45,7 +45,7 @@ pub enum ClusterCommand {
     Status,
 }
 
-/// The addresses of the port for clients.
+/// The addresses on which the client port listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Listen {
     /// All addresses of the host.
@@ -54,7 +54,7 @@ pub enum Listen {
     Host,
 }
 
-/// The server on this host.
+/// The options that locate and control the server on this host.
 #[derive(Clone, Debug, clap::Args)]
 pub struct LocalServer {
     /// The server's configuration file
@@ -89,7 +89,7 @@ pub struct Ports {
     pub ports: String,
 }
 
-/// A new ensemble.
+/// The arguments of `cluster init`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Init {
     /// All hosts of the ensemble. List them in the same order on every host; the first gets ID 1
@@ -112,7 +112,7 @@ pub struct Init {
     pub local: LocalServer,
 }
 
-/// A new member.
+/// The arguments of `cluster join`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Join {
     /// The new member's ID (default: this host's previous ID, or the highest ID plus one)
@@ -139,7 +139,7 @@ pub struct Join {
     pub local: LocalServer,
 }
 
-/// A host that is about to join.
+/// The arguments of `cluster admit`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Admit {
     /// The name that the members use to reach the new host
@@ -151,7 +151,7 @@ pub struct Admit {
     pub ports: Ports,
 }
 
-/// A member to remove.
+/// The arguments of `cluster remove`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Remove {
     /// The ID of the member to remove
@@ -161,7 +161,7 @@ pub struct Remove {
     pub force: bool,
 }
 
-/// Settings whose list may be old.
+/// The arguments of `cluster save-list`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SaveList {
     /// The server's configuration file
@@ -172,7 +172,7 @@ pub struct SaveList {
     pub reload: String,
 }
 
-/// A member to replace.
+/// The arguments of `cluster replace`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Replace {
     /// The ID of the failed member to replace, in the ensemble given by -s
@@ -182,7 +182,7 @@ pub struct Replace {
     pub join: Join,
 }
 
-/// A new history.
+/// The arguments of `cluster recover`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Recover {
     /// The new members, as for cluster init. If you omit them, this host runs standalone
@@ -208,14 +208,14 @@ pub struct Recover {
     pub local: LocalServer,
 }
 
-/// The next leader.
+/// The arguments of `cluster move-leader`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct MoveLeader {
     /// The ID of the new leader
     pub id: i64,
 }
 
-/// A server that starts over.
+/// The arguments of `cluster reset`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Reset {
     /// Do not ask for confirmation
@@ -226,7 +226,8 @@ pub struct Reset {
 }
 
 impl Ports {
-    /// A voter on this host, with or without a client port for plain text.
+    /// Builds the membership entry for a voter on `host`. The entry includes a plaintext client
+    /// port only if `is_plain` is set.
     pub fn server(&self, host: &str, is_plain: bool) -> Result<Server> {
         let host = host.trim_matches(['[', ']']);
         let port = self.client_port.to_string();
@@ -241,7 +242,7 @@ impl Ports {
         })
     }
 
-    /// The list of these hosts, and this host's id in it.
+    /// Builds a membership from `hosts`, and returns it with this host's server ID.
     pub fn list(
         &self,
         hosts: &[String],
@@ -268,7 +269,7 @@ impl Ports {
         Err(Failure::usage(format!("{matches} of the hosts is this one; {remedy}")))
     }
 
-    /// The options that differ from the defaults, for a command on another host.
+    /// Returns the non-default options, for use in a command that runs on another host.
     pub fn words(&self) -> Vec<String> {
         let mut options = Vec::new();
         if self.client_port != CLIENT_PORT {

@@ -1,7 +1,8 @@
-//! Gives this host's server other settings, another id or other data, and starts it.
+//! Changes the configuration, ID or data of the local server, and then starts it.
 //!
-//! The order is: check, stop, data, `myid`, settings, start. So the old data never starts with the
-//! new list, and a job that is repeated still finds the settings from which it began.
+//! After the checks, a change stops the server and updates the data, `myid` and the configuration
+//! file, in that order. The server therefore never starts with old data and a new membership, and
+//! an interrupted command still finds the original configuration when it is run again.
 
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
@@ -23,34 +24,35 @@ use crate::output::printer::remark;
 use crate::session::context::Context;
 
 pub const RECONFIG: &str = "reconfigEnabled";
+/// The comment that marks a TLS port which `cluster reset` has restricted to loopback.
 const LOOPBACK_MARKER: &str = "# zkctl cluster reset: until this server is a member again";
 pub const LOOPBACK: &str = "127.0.0.1";
 
-/// What happens to the server's data.
+/// The action that a change applies to the server's data.
 #[derive(PartialEq, Eq)]
 pub enum Data {
     Keep,
     SetAside,
-    /// By `zk-agent recover` with these options.
+    /// Runs `zk-agent recover` with these options.
     Recover(Vec<OsString>),
 }
 
-/// The next state of the server.
+/// The desired configuration, ID and data of the local server.
 pub struct Change {
     pub settings: Document,
-    /// `None` for a standalone server.
+    /// The server ID, or `None` for a standalone server.
     pub id: Option<i64>,
     pub data: Data,
 }
 
-/// Reports what a job has done.
+/// Prints a progress message, unless the output format is JSON.
 pub fn tell(ctx: &Context<'_>, text: &str) {
     if !ctx.printer.json() {
         remark(text);
     }
 }
 
-/// Has the operator type the host's name, unless `--yes` was given.
+/// Asks the operator to confirm by typing the host name, unless `--yes` was given.
 pub fn confirm(yes: bool) -> Result<()> {
     let name = host::name();
     if yes || host::answer(&format!("To continue, type this host's name ({name}):"))? == Some(name)
@@ -70,7 +72,7 @@ fn without_membership(local: &Local<'_>) -> Document {
     if settings.value(names::DATA_DIR).is_none() {
         settings.set(names::DATA_DIR, &local.data.to_string_lossy());
     }
-    // The TLS port may have been only in this server's line.
+    // Preserve a TLS port that was defined only in this server's `server.N` line.
     if let Some(HostPort { host, port }) = &local.endpoints.secure
         && settings.value(names::SECURE_CLIENT_PORT).is_none()
     {
@@ -88,8 +90,10 @@ fn add_membership(settings: &mut Document, list: &Ensemble) {
     }
 }
 
-/// A member's settings with the list in force, which an empty server knows only from its file. Its
-/// own line and the addresses of known members stay.
+/// Returns the local configuration, updated to the active membership.
+///
+/// A server that has lost its data can learn the membership only from this file. Members that are
+/// already in the file, including the local server, keep their configured addresses.
 pub fn with_list(local: &Local<'_>, active: &Ensemble) -> Document {
     let mut list = active.clone();
     let old = local.list.clone().unwrap_or_default();
@@ -99,7 +103,7 @@ pub fn with_list(local: &Local<'_>, active: &Ensemble) -> Document {
         }
     }
     let is_listed = local.id.is_some_and(|id| list.servers.contains_key(&id));
-    // With reconfigEnabled the server keeps its files current.
+    // With `reconfigEnabled`, the server updates its configuration files itself.
     if !is_listed || list.same_members(&old) || local.settings.is_on(RECONFIG) {
         return local.settings.clone();
     }
@@ -113,7 +117,7 @@ pub fn with_list(local: &Local<'_>, active: &Ensemble) -> Document {
 }
 
 impl Change {
-    /// The server becomes the member `id` of a list. Its other settings stay.
+    /// Plans to make the server member `id` of `list`, keeping its unrelated settings.
     pub fn member(local: &Local<'_>, list: &Ensemble, id: i64, data: Data) -> Change {
         let mut settings = without_membership(local);
         settings.remove(|key| [names::CLIENT_PORT, names::CLIENT_PORT_ADDRESS].contains(&key));
@@ -132,7 +136,8 @@ impl Change {
         Change { settings, id: Some(id), data }
     }
 
-    /// The server becomes standalone, or stays so. A member keeps its client port, on `host` if given.
+    /// Plans to run the server standalone. A former member keeps its client port, which is bound to
+    /// `host` if one is given.
     pub fn standalone(local: &Local<'_>, host: Option<&str>, data: Data) -> Change {
         let mut settings = without_membership(local);
         settings.remove(|key| [RECONFIG, names::STANDALONE_ENABLED].contains(&key));
@@ -157,7 +162,7 @@ impl Change {
         Change { settings, id: None, data }
     }
 
-    /// Fails if the change could not be completed.
+    /// Checks that the change can be completed, without modifying the server.
     pub fn check(&self, local: &Local<'_>) -> Result<()> {
         if let (Data::Keep, Some(id), Some(other)) =
             (&self.data, self.id, zoo_cfg::my_id(&local.data))
@@ -179,7 +184,8 @@ impl Change {
             ));
         }
 
-        // The trial is beside the settings, for their relative paths, and has a `myid` of its own.
+        // Put the trial configuration next to the real file so that relative paths resolve, and
+        // give it a temporary data directory with its own `myid`.
         let conf_dir = host::parent(&local.args.conf);
         host::folder(conf_dir)?;
         let trial =
@@ -212,8 +218,8 @@ impl Change {
         }
     }
 
-    /// Carries out a change that has passed [`Self::check`], and returns the server as it is then.
-    /// A dry run prints the settings and returns `None`.
+    /// Applies a change that has passed its checks, and returns the server's new state. A dry run
+    /// only prints the configuration and returns `None`.
     pub fn apply<'a>(&self, ctx: &mut Context<'_>, local: &Local<'a>) -> Result<Option<Local<'a>>> {
         if local.args.dry_run {
             if self.data != Data::Keep {
@@ -283,7 +289,7 @@ impl Change {
         let is_new = !file.exists();
         host::write(file, &format!("{id}\n"))?;
         if is_new {
-            // The server must read it, whatever root's umask is.
+            // The server must be able to read the file, regardless of root's umask.
             let readable = std::fs::Permissions::from_mode(0o644);
             std::fs::set_permissions(file, readable).map_err(|error| of_file(file, &error))?;
         }
@@ -291,7 +297,8 @@ impl Change {
     }
 }
 
-/// Starts the server. Of the package's service it also reports why it fails, and if a boot would not start it.
+/// Starts the server. For the packaged service, this also looks up the cause of a failure in the
+/// journal, and warns if the service is not enabled at boot.
 fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
     if command != START {
         return shell(command);
@@ -320,7 +327,8 @@ fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
     Ok(())
 }
 
-/// With another `--start`, the service may be another server, which must not be stopped.
+/// Returns the command that stops the server. There is no default with a custom `--start`, because
+/// the packaged service could then be an unrelated server.
 fn stop_command<'a>(local: &Local<'a>) -> Option<&'a str> {
     local.args.stop.as_deref().or((local.args.start == START).then_some(STOP))
 }

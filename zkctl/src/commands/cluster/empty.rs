@@ -1,4 +1,5 @@
-//! cluster replace without an id, and cluster reset: the jobs that empty this host's server.
+//! Implements the commands that clear the local server's data: `cluster reset`, and `cluster
+//! replace` without an ID.
 
 use zk_wire::ensemble::Ensemble;
 
@@ -14,14 +15,15 @@ use crate::output::printer::remark;
 use crate::session::conn::SERVERS;
 use crate::session::context::Context;
 
-/// cluster replace
+/// Sets this member's data aside, so that it fetches a fresh copy from the leader.
 pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     if args.id.is_some() || args.host.is_some() || args.observer {
         return Err(Failure::usage("--id, --host and --observer need the id of a dead member"));
     }
     let local = Local::read(ctx, &args.local)?;
     let list = match local.in_force() {
-        // A server that is down has only its file, which may lack the members that joined later.
+        // A stopped server's configuration file may lack members that joined later, so ask the
+        // servers given by `-s`.
         Some(own) if ctx.target.servers != SERVERS && local.running().is_none() => {
             let is_same_ensemble = |list: &Ensemble| overlap(&own, None, list);
             configuration(ctx).ok().flatten().filter(is_same_ensemble).or(Some(own))
@@ -46,7 +48,8 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     let own_mode = seen.iter().find(|seen| seen.id == id).and_then(|seen| seen.status.mode());
     let may_vote = own_mode.is_some() || local.running().is_some_and(|state| state.serves);
     seen.retain(|seen| seen.id != id);
-    // This host's list may be old. A leader that serves without this server has a quorum.
+    // The local membership may be outdated. If a leader is serving without this server, the other
+    // members must have a quorum.
     let has_leader = seen.iter().any(|seen| seen.status.is_leader());
     if !list.is_quorum(&serving(&seen)) && (may_vote || !has_leader || local.socket.is_none()) {
         let faults = seen
@@ -69,7 +72,7 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     Ok(())
 }
 
-/// cluster reset
+/// Sets the local server's data aside, and restarts it as an empty standalone server.
 pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
     let local = Local::read(ctx, &args.local)?;
     // Clients of the ensemble must not find an empty server at a member's address.

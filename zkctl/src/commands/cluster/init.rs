@@ -1,6 +1,7 @@
-//! cluster init: makes this host's server a member of a new or a recovered ensemble.
+//! Implements `cluster init`, which makes the local server a member of a new or recovered ensemble.
 //!
-//! One host may bring znodes: the first on which the command runs with some.
+//! Only one host can contribute existing znodes. It is the first host with znodes on which the
+//! command runs.
 
 use std::time::Duration;
 
@@ -21,11 +22,12 @@ use crate::session::context::Context;
 /// How long the last host waits for the first election, to report its result.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// cluster init
+/// Configures and starts the local server as one of the given hosts.
 pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let local = Local::read(ctx, &args.local)?;
     let (list, id) = args.ports.list(&args.hosts, args.id, local.is_plain())?;
-    // The others come first: data that this server fetches meanwhile must not look old.
+    // Query the peers before reading the local data. In the other order, a server that synchronizes
+    // in between would appear to be out of date.
     let others = others::running(ctx, &local, &list, Some(id), true)?;
     compare_memberships(ctx, &list, &others)?;
     if !local.serves_as_member() {
@@ -39,7 +41,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         Some(old) => member_data_action(args, &local, (old, &list, id), &stored, &others)?,
         None => Data::Keep,
     };
-    // Data of epoch 0 has never been in an ensemble, whatever the settings are.
+    // Data in epoch 0 has never been part of an ensemble, regardless of the configuration.
     let has_standalone_data =
         local.list.is_none() || (stored.zxid.epoch() == 0 && !local.serves_as_member());
     let data = match data {
@@ -61,7 +63,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         && !args.local.dry_run
         && local.running().is_some_and(|state| state.is_member)
     {
-        // A restart could cost the quorum.
+        // Avoid an unnecessary restart, which could break the quorum.
         if change.settings == local.settings {
             if !has_recovered_data(&stored, &others) {
                 local.wait(Duration::ZERO)?;
@@ -93,9 +95,11 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     Ok(())
 }
 
-/// Warns of hosts that run with another list. Fails if one of them was just recovered: it would take this
-/// host for the member that has the same id there. Fails too if one serves recovered data alone: the
-/// others would be a quorum without it.
+/// Warns about peers that are running with a different membership.
+///
+/// Fails if such a peer was just recovered, because it would mistake this host for the member with
+/// the same ID in its own membership. Also fails if a peer is serving recovered data standalone,
+/// because the other hosts could form a quorum without that data.
 fn compare_memberships(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> Result<()> {
     let refuse = |message: String| Err(Failure::new(exit::NO, message));
     if let Some(Other { host, .. }) = others.iter().find(|other| other.serves_alone()) {
@@ -132,14 +136,14 @@ fn compare_memberships(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> 
 fn check_restart(ctx: &Context<'_>, local: &Local<'_>, list: &Ensemble) -> Result<()> {
     let Some(report) = local.report().filter(|report| report.serves) else { return Ok(()) };
     let verdict = safe_to_stop::by_report(&local.survey(ctx, list)?, &report, report.id);
-    // Two voters can never spare one.
+    // With fewer than three voters, no restart can preserve the quorum, so allow it anyway.
     if verdict.safe || report.list.is_some_and(|list| list.voters().count() < 3) {
         return Ok(());
     }
     Err(Failure::new(exit::NO, format!("it is not safe to restart: {}", verdict.reason())))
 }
 
-/// What happens to data that this host has from its time as a standalone server.
+/// Decides what to do with data that this host stored as a standalone server.
 fn standalone_data_action(args: &Init, id: i64, stored: &Stored, others: &[Other]) -> Result<Data> {
     if args.set_aside {
         return Ok(Data::SetAside);
@@ -159,7 +163,7 @@ fn standalone_data_action(args: &Init, id: i64, stored: &Stored, others: &[Other
     else {
         return Ok(Data::Keep);
     };
-    // Nobody is advised to empty a member of an ensemble, or a recovered server.
+    // Never suggest resetting an ensemble member or a recovered server.
     let is_new = !other.serves && other.info.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
     let message = format!(
         "this host has {} znodes, and {} {reason}; only one host can bring data. Save these with \
@@ -171,7 +175,7 @@ fn standalone_data_action(args: &Init, id: i64, stored: &Stored, others: &[Other
     Err(Failure::new(exit::NO, message))
 }
 
-/// What happens to the data of a host whose settings have members already.
+/// Decides what to do with the data of a host that is already configured as a member.
 fn member_data_action(
     args: &Init,
     local: &Local<'_>,
@@ -181,14 +185,15 @@ fn member_data_action(
 ) -> Result<Data> {
     let info = others.iter().filter_map(|other| other.info.as_ref());
     let epochs_ahead = info.map(|info| info.zxid.epoch() - stored.zxid.epoch()).max().unwrap_or(0);
-    // This host may have seen some elections that the recovered one has not.
+    // Require only half of the epoch increase, because this host may have seen elections that the
+    // recovered host missed.
     let is_recovered = epochs_ahead > EPOCH_LEAP / 2;
     let serves = local.serves_as_member();
     let is_dynamic = local.settings.value(zoo_cfg::DYNAMIC).is_some();
     let is_compatible = old.same_members(new)
         || (!is_dynamic
             && old.servers.iter().all(|(id, server)| new.servers.get(id) == Some(server)));
-    // Settings that were copied from a member come without data and `myid`.
+    // A configuration that was copied from another member has no matching data or `myid` file.
     let is_copy = zoo_cfg::my_id(&local.data).is_none() && stored.zxid.epoch() == 0 && !serves;
     let has_own_znodes = stored.zxid.epoch() == 0 && stored.znodes > 0;
     let is_refused = || {
@@ -249,8 +254,8 @@ fn member_data_action(
     Err(Failure::new(exit::EXISTS, format!("{conf} has members already; {remedy}")))
 }
 
-/// Whether this host was just recovered while old members still run. Its server then reports that they
-/// refuse it, but its data is the one to keep.
+/// Returns whether this host was just recovered while old members are still running. The server
+/// then reports that they reject it, but its data must be kept.
 fn has_recovered_data(stored: &Stored, others: &[Other]) -> bool {
     let epochs =
         others.iter().filter_map(|other| other.info.as_ref()).map(|info| info.zxid.epoch());
@@ -258,8 +263,10 @@ fn has_recovered_data(stored: &Stored, others: &[Other]) -> bool {
     is_just_recovered(stored.zxid) && epochs.max().is_some_and(is_older)
 }
 
-/// The host whose ensemble this host's data does not belong to, if that ensemble was just recovered, or
-/// serves while this host does not. Its epoch may be lower: a recovery cannot ask stopped members for theirs.
+/// Finds a peer whose ensemble supersedes the ensemble that this host's data belongs to.
+///
+/// Such a peer has a different ensemble ID, and either was just recovered or is serving while this
+/// host is not. Its epoch can be lower, because a recovery cannot query stopped members.
 fn successor<'a>(stored: &Stored, serves: bool, others: &'a [Other]) -> Option<&'a Other> {
     if !serves && is_just_recovered(stored.zxid) {
         return None;

@@ -1,7 +1,8 @@
-//! cluster join, and cluster replace with an id: adds this host's server to a running ensemble.
+//! Adds the local server to a running ensemble, for `cluster join` and `cluster replace ID`.
 //!
-//! The server first follows without a vote, and then asks for one through its socket. A client
-//! that may reconfigure the ensemble does that instead, which works with Apache's servers too.
+//! The server first follows the leader without voting, and is then promoted through its admin
+//! socket. If zkctl is allowed to reconfigure the ensemble as a client, it sends a reconfig request
+//! instead, which also works with ZooKeeper servers.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -28,16 +29,16 @@ use crate::session::conn::addresses;
 use crate::session::context::Context;
 use crate::session::four_letter;
 
-/// This host's place in the ensemble.
+/// The ID and addresses with which this host joins the ensemble.
 struct JoiningMember {
     id: i64,
     server: Server,
-    /// The member that leaves for it.
+    /// The ID of the failed member that this host replaces.
     dead: Option<i64>,
 }
 
 impl JoiningMember {
-    /// The list with this host in it.
+    /// Returns `list` with this host added and the failed member removed.
     fn within(&self, list: &Ensemble) -> Ensemble {
         let mut list = list.clone();
         if let Some(dead) = &self.dead {
@@ -53,7 +54,7 @@ impl JoiningMember {
     }
 }
 
-/// cluster join; with `dead`, cluster replace
+/// Joins the ensemble, replacing the member `dead` if one is given.
 pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()> {
     let local = Local::read(ctx, &args.local)?;
     let list = active_membership(ctx)?;
@@ -122,8 +123,10 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     Ok(())
 }
 
-/// Fails as a reconfig of this client would. Both requests name a version that does not exist, so
-/// they change nothing. A reconfig checks its version before the ACL, and a write after it.
+/// Returns the error that a reconfig from this client would get.
+///
+/// Both probes specify a nonexistent version, so they change nothing. The second probe is needed
+/// because a reconfig checks the version before the ACL, whereas a write checks the ACL first.
 fn check_reconfig_permission(ctx: &mut Context<'_>, id: i64) -> Result<()> {
     let interpret = |failure: Failure| match failure.code {
         Some(Code::BAD_VERSION | Code::RECONFIG_IN_PROGRESS) => Ok(()),
@@ -134,12 +137,12 @@ fn check_reconfig_permission(ctx: &mut Context<'_>, id: i64) -> Result<()> {
     ctx.conn()?.set(CONFIG, None, i32::MIN).map(drop).or_else(interpret)
 }
 
-/// The list in force, with the hosts at which this one reaches its members.
+/// Fetches the active membership, replacing wildcard addresses with the host given by `-s`.
 fn active_membership(ctx: &mut Context<'_>) -> Result<Ensemble> {
     let mut list = configuration(ctx)?.ok_or_else(|| standalone(ctx))?;
     let named = addresses(&ctx.target.servers)?;
     let peer_addresses = list.servers.values_mut().flat_map(|server| &mut server.addresses);
-    // Some members have a wildcard in their own line.
+    // A member may use a wildcard address in its own `server.N` line.
     for address in peer_addresses.filter(|address| is_wildcard(&address.host)) {
         let [only] = &named[..] else {
             return Err(Failure::usage("a member lists itself as 0.0.0.0; name only one in -s"));
@@ -149,8 +152,10 @@ fn active_membership(ctx: &mut Context<'_>) -> Result<Ensemble> {
     Ok(list)
 }
 
-/// Whether a serving member accepts clients without TLS. The list may lack a port that a member has, or
-/// keep one that was closed; it decides only for Apache's servers and for a port on loopback.
+/// Returns whether any serving member accepts clients without TLS.
+///
+/// A member's own report takes precedence, because the membership can omit an open port or list a
+/// closed one. The membership is used only for ZooKeeper servers and for ports on loopback.
 fn has_plain_port(list: &Ensemble, seen: &[Seen]) -> bool {
     let serving = Vec::from_iter(seen.iter().filter(|member| member.status.mode().is_some()));
     let asked = if serving.is_empty() { seen.iter().collect() } else { serving };
@@ -160,7 +165,8 @@ fn has_plain_port(list: &Ensemble, seen: &[Seen]) -> bool {
     })
 }
 
-/// Where the members have no plain port, the package's port on loopback is closed instead of opened to all.
+/// Returns whether the new member should have a plaintext port. In a TLS-only ensemble, the
+/// package's default loopback port is closed rather than exposed to the network.
 fn gets_plain_port(local: &Local<'_>, is_tls_only: bool) -> bool {
     if is_tls_only && local.secure_port().is_some() {
         local.plain_port().is_some_and(|endpoint| !is_loopback(&endpoint.host))
@@ -169,6 +175,7 @@ fn gets_plain_port(local: &Local<'_>, is_tls_only: bool) -> bool {
     }
 }
 
+/// Chooses this host's ID, addresses and role, reusing its existing membership entry if possible.
 fn plan_member(
     args: &Join,
     local: &Local<'_>,
@@ -178,7 +185,7 @@ fn plan_member(
     is_plain: bool,
 ) -> Result<JoiningMember> {
     let mut server = args.ports.server(&args.host.clone().unwrap_or_else(host::name), is_plain)?;
-    // A list may have this host by its address or by a longer name.
+    // The membership may refer to this host by IP address or by a fully qualified name.
     let line_in = |list: &Ensemble| {
         let is_here = |known: &Server| {
             let known = &known.addresses[0];
@@ -207,7 +214,7 @@ fn plan_member(
         }
         Some((id, _)) => *id,
         None => {
-            // With reconfigEnabled the file of a removed member has lost its line.
+            // With `reconfigEnabled`, a removed member no longer appears in its own configuration.
             let unlisted = |id: &i64| related.is_some_and(|own| !own.servers.contains_key(id));
             let former = former.as_ref().map(|(id, _)| *id).or(local.id.filter(unlisted));
             let former = former.filter(|id| !list.servers.contains_key(id));
@@ -230,7 +237,7 @@ fn plan_member(
     Ok(joining)
 }
 
-/// Whether the member `dead` is an observer. Fails if the server `id` cannot replace it.
+/// Returns whether the member `dead` is an observer. Fails if server `id` cannot replace it.
 fn replaces_observer(
     list: &Ensemble,
     serving: &BTreeSet<i64>,
@@ -251,13 +258,13 @@ fn replaces_observer(
             return Err(Failure::new(exit::EXISTS, message));
         }
         Some((_, Some(line))) => line.observer,
-        // An earlier run has replaced it.
+        // An earlier run of this command has already replaced the member.
         Some((_, None)) if serving.contains(&id) => list.servers[&id].observer,
         Some((dead, None)) => return Err(no_such_member(list, dead)),
     })
 }
 
-/// Refuses a name at which the server could not listen.
+/// Fails if the server would be unable to listen on `host`.
 fn check_address(local: &Local<'_>, host: &str) -> Result<()> {
     let is_bound = !local.args.dry_run && !local.settings.is_on("quorumListenOnAllIPs");
     let is_elsewhere = |error: std::io::Error| error.kind() == ErrorKind::AddrNotAvailable;
@@ -270,7 +277,8 @@ fn check_address(local: &Local<'_>, host: &str) -> Result<()> {
     Ok(())
 }
 
-/// Fails with the `refusal` of a reconfig, unless the socket can do without one.
+/// Checks that the admin socket can be used in place of a rejected reconfig. Otherwise, returns
+/// `refusal` with a suggested fix.
 fn check_socket(local: &Local<'_>, seen: &[Seen], refusal: Failure) -> Result<()> {
     let older = seen.iter().find(|seen| seen.status.mode().is_some() && seen.info.is_none());
     let remedy = match (older, &local.socket) {
@@ -282,7 +290,8 @@ fn check_socket(local: &Local<'_>, seen: &[Seen], refusal: Failure) -> Result<()
     Err(Failure { what: format!("{refusal}; or {remedy}"), ..refusal })
 }
 
-/// A former member keeps its data, which the leader checks. Other znodes need `--set-aside`.
+/// Decides what to do with the local data. A former member keeps its data, which the leader then
+/// validates. Discarding any other znodes requires `--set-aside`.
 fn data_action(args: &Join, local: &Local<'_>, list: &Ensemble, id: i64) -> Result<Data> {
     let stored = local.own_data(args.set_aside)?;
     let is_related = local.list.as_ref().is_some_and(|own| overlap(own, local.id, list));
@@ -337,7 +346,8 @@ fn plan_change(
     let mut own = new_list.clone();
     own.servers.insert(joining.id, joining.server.clone());
     let mut change = Change::member(local, &own, joining.id, data);
-    // A list that is in force may come to stand in the file, so the port needs a key of its own.
+    // The active membership lacks this client port and may later be written to the configuration
+    // file, so store the port under its own keys.
     if let (None, Some(client)) = (&new_list.servers[&joining.id].client, &joining.server.client) {
         change.settings.set("clientPort", &client.port.to_string());
         change.settings.set("clientPortAddress", &client.host);
@@ -348,7 +358,7 @@ fn plan_change(
     change
 }
 
-/// Runs `cluster admit` on a member.
+/// Runs `cluster admit` for this host on an existing member.
 fn request_admission(
     args: &Join,
     list: &Ensemble,
@@ -375,7 +385,7 @@ fn request_admission(
 fn join_by_reconfig(ctx: &mut Context<'_>, joining: &JoiningMember) -> Result<()> {
     let line = format!("{}={}", joining.id, joining.server);
     let mut result = Ok(());
-    // The new quorum may need this server, which has only just started.
+    // Retry, because the new quorum may depend on this server, which has only just started.
     host::wait_for(patience(ctx), || {
         result = reconfig(ctx, Some(&line), joining.dead, -1).map(|_| ());
         let code = result.as_ref().err().and_then(|failure| failure.code);
@@ -385,7 +395,7 @@ fn join_by_reconfig(ctx: &mut Context<'_>, joining: &JoiningMember) -> Result<()
 }
 
 fn join_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, joining: &JoiningMember) -> Result<()> {
-    // The change may bring an election, during which the session could not be closed.
+    // Close the session now, because the change may trigger an election that would prevent it.
     ctx.close()?;
     local.must_serve(ctx)?;
     let socket = local.socket.as_ref().expect("check_socket has found one");
@@ -396,7 +406,8 @@ fn join_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, joining: &JoiningMem
     others.remove(&joining.id);
 
     let observes = list.servers.get(&joining.id).is_some_and(|own| own.observer);
-    // An observer counts for the new quorum only after an edit of its file has made it a voter.
+    // An observer counts toward the new quorum only after its configuration file has been edited to
+    // make it a voter.
     if observes && !joining.server.observer && !new_list.is_quorum(&others) {
         for (observer, list) in [(true, &list), (false, &new_list)] {
             let step =

@@ -1,4 +1,4 @@
-//! This host's server as a job finds it: its settings, its data and its process. Changes nothing.
+//! Inspects the local server's configuration, data and process without changing them.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -28,23 +28,23 @@ use crate::ensemble::survey::{ServerFault, Status, Survey};
 use crate::session::context::Context;
 use crate::session::four_letter::ask_plain;
 
-/// Time limit for one answer.
+/// How long to wait for the server to answer `srvr`.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// This host's server.
+/// The configuration and identity of the server on this host.
 pub struct Local<'a> {
     pub args: &'a LocalServer,
-    /// The file, for editing.
+    /// The configuration file in editable form.
     pub settings: Document,
-    /// The file as the server interprets it.
+    /// The configuration as the server interprets it.
     pub config: ServerConfig,
     pub endpoints: ClientEndpoints,
     pub data: PathBuf,
-    /// The members in its file; `None` if it is standalone.
+    /// The configured membership, or `None` for a standalone server.
     pub list: Option<Ensemble>,
-    /// The number in `myid`, or else that of the only line with this host.
+    /// The server ID from `myid`, or else from the only `server.N` line that matches this host.
     pub id: Option<i64>,
-    /// Where its socket is while it runs.
+    /// A client for the admin socket, if the socket's path is known.
     pub socket: Option<Client>,
 }
 
@@ -52,32 +52,33 @@ pub struct Local<'a> {
 pub struct Running {
     pub is_member: bool,
     pub serves: bool,
-    /// Why its data cannot be trusted.
+    /// The reason why the server's data cannot be trusted, if any.
     pub trouble: Option<String>,
 }
 
-/// What a data directory or a backup holds.
+/// A summary of the contents of a data directory or backup.
 #[derive(Clone, Debug, Default)]
 pub struct Stored {
     pub zxid: Zxid,
-    /// The time of the newest txn.
+    /// The timestamp of the newest transaction.
     pub time_ms: i64,
-    /// Those of clients, counted as the server does to decide whether it joins as an empty one.
+    /// The number of znodes that clients created. The server uses the same count to decide whether
+    /// it joins as an empty member.
     pub znodes: i64,
-    /// Those that a recovery keeps: no ephemerals.
+    /// The number of znodes that a recovery would keep, which excludes ephemeral znodes.
     pub kept_znodes: i64,
-    /// Which files of a folder that was named as the backup are missing.
+    /// A warning about files that are missing from the backup directory.
     pub warning: Option<String>,
-    /// The highest that this host knows, also from data that was set aside.
+    /// The highest epoch that this host has seen, including in data that was set aside.
     pub epoch: i64,
-    /// The list that was last in force on this host.
+    /// The last active membership that this host recorded.
     pub members: Option<Ensemble>,
-    /// The id of this host's ensemble, once all voters have it.
+    /// The ensemble ID, which is available once all voters have stored it.
     pub ensemble: Option<String>,
 }
 
 impl Stored {
-    /// From the JSON of `zk-agent recover`.
+    /// Parses the JSON output of `zk-agent recover`.
     fn of(json: &Value) -> Option<Stored> {
         let members = json["members"].as_str().map(zoo_cfg::parse_members);
         Some(Stored {
@@ -93,7 +94,7 @@ impl Stored {
     }
 }
 
-/// How long a job waits for a server.
+/// Returns how long a cluster command waits for a server.
 pub fn patience(ctx: &Context<'_>) -> Duration {
     ctx.limit.unwrap_or(Duration::from_secs(60))
 }
@@ -103,13 +104,14 @@ pub fn is_loopback(host: &str) -> bool {
 }
 
 impl<'a> Local<'a> {
-    /// Reads the settings and `myid`; neither has to exist.
+    /// Reads the configuration file and `myid`. Either file may be missing.
     pub fn read(ctx: &Context<'_>, args: &'a LocalServer) -> Result<Local<'a>> {
         let conf = &args.conf;
         let exists = conf.try_exists().map_err(|error| host::of_file(conf, &error))?;
         let settings = if exists { zoo_cfg::read(conf)? } else { Document::default() };
         let config = ServerConfig::of_document(conf, &settings);
-        // Settings that were copied from a member name a file of that host.
+        // A configuration copied from another member may refer to a dynamic configuration file that
+        // exists only on that host.
         let lacks_dynamic_file =
             settings.value(zoo_cfg::DYNAMIC).is_some() && zoo_cfg::dynamic_file(&config).is_none();
         let lines = if lacks_dynamic_file {
@@ -119,7 +121,7 @@ impl<'a> Local<'a> {
         };
 
         let data = data_dir(&config, args)?;
-        // A job can correct a membership that the server refuses.
+        // Tolerate a membership that the server would reject, because the command may fix it.
         let (list, id) = if membership::is_ensemble(config.values(), &lines).unwrap_or(true) {
             (zoo_cfg::completed(lines.clone())?, zoo_cfg::member_id(Some(&data), &lines))
         } else {
@@ -130,22 +132,22 @@ impl<'a> Local<'a> {
         Ok(Local { args, settings, config, endpoints, data, list, id, socket })
     }
 
-    /// The port for clients without TLS.
+    /// Returns the address of the plaintext client port.
     pub fn plain_port(&self) -> Option<HostPort> {
         self.endpoints.plain.clone()
     }
 
-    /// The port for clients with TLS.
+    /// Returns the TLS client port.
     pub fn secure_port(&self) -> Option<u16> {
         self.endpoints.secure.as_ref().map(|endpoint| endpoint.port)
     }
 
-    /// False if clients must use TLS. No job opens a plain port then.
+    /// Returns `false` if clients must use TLS, in which case no command opens a plaintext port.
     pub fn is_plain(&self) -> bool {
         self.endpoints.tls_only().is_none()
     }
 
-    /// Whether members with these settings accept only the hosts of their list.
+    /// Returns whether members with this configuration accept only peers in their membership.
     pub fn checks_names(&self) -> bool {
         let settings = &self.settings;
         let requires_name =
@@ -155,7 +157,8 @@ impl<'a> Local<'a> {
             || (settings.is_on("quorum.auth.enableSasl") && principal.contains("_HOST"))
     }
 
-    /// The way to the other members of a list, which have the ports and the CA of this server.
+    /// Prepares to query the members of `list`, assuming that they use the same client ports and CA
+    /// as this server.
     pub fn survey(&self, ctx: &Context<'_>, list: &Ensemble) -> Result<Survey> {
         let mut survey = Survey::new(ctx)?;
         let mut port = self.plain_port().map(|endpoint| endpoint.port);
@@ -175,17 +178,18 @@ impl<'a> Local<'a> {
         })
     }
 
-    /// `None` unless the server runs with a socket.
+    /// Fetches the server's status from its admin socket. Returns `None` if that fails.
     pub fn report(&self) -> Option<Report> {
         self.socket.as_ref()?.report().ok()?
     }
 
-    /// The list in force as far as this host knows it. That of the file may be older.
+    /// Returns the active membership that the server reports, falling back to the possibly outdated
+    /// membership in the configuration file.
     pub fn in_force(&self) -> Option<Ensemble> {
         self.report().and_then(|report| report.list).or_else(|| self.list.clone())
     }
 
-    /// `None` if the server does not answer.
+    /// Returns the server's current state, or `None` if it does not answer.
     pub fn running(&self) -> Option<Running> {
         if let Some(Report { list, serves, trouble, .. }) = self.report() {
             return Some(Running { is_member: list.is_some(), serves, trouble });
@@ -206,12 +210,12 @@ impl<'a> Local<'a> {
         }
     }
 
-    /// Whether it serves in an ensemble.
     pub fn serves_as_member(&self) -> bool {
         self.running().is_some_and(|state| state.is_member && state.serves)
     }
 
-    /// Waits until the server serves; returns false after `limit`. Fails if its data is refused.
+    /// Waits until the server is serving, and returns `false` if `limit` passes first. Fails if the
+    /// server reports a problem with its data.
     pub fn wait(&self, limit: Duration) -> Result<bool> {
         let mut last = None;
         let has_settled = host::wait_for(limit, || {
@@ -226,7 +230,7 @@ impl<'a> Local<'a> {
         }
     }
 
-    /// Like [`Self::wait`], and fails after the command's time limit.
+    /// Waits until the server is serving, and fails if the command's timeout passes first.
     pub fn must_serve(&self, ctx: &Context<'_>) -> Result<()> {
         if self.wait(patience(ctx))? {
             return Ok(());
@@ -236,7 +240,7 @@ impl<'a> Local<'a> {
         Err(Failure::new(exit::TIMEOUT, message))
     }
 
-    /// Runs a command of `zk-agent` on the server's files, and returns its output.
+    /// Runs a `zk-agent` subcommand on the server's files, and returns its standard output.
     pub fn tool(&self, name: &str, options: &[OsString]) -> Result<String> {
         let mut command = Command::new(host::agent()?);
         command.arg(name).args(options);
@@ -257,7 +261,8 @@ impl<'a> Local<'a> {
         }
     }
 
-    /// What the server has stored, also while it runs; `options` are those of `zk-agent recover`.
+    /// Summarizes the stored data with a dry run of `zk-agent recover`, passing it `options`. This
+    /// also works while the server is running.
     pub fn stored(&self, options: &[OsString]) -> Result<Stored> {
         let out =
             self.tool("recover", &[options, &["--dry-run".into(), "--json".into()]].concat())?;
@@ -266,7 +271,8 @@ impl<'a> Local<'a> {
         Stored::of(&json).ok_or_else(|| Failure::new(exit::FAILED, message))
     }
 
-    /// The server's own data. With `is_given_up`, data that cannot be read counts as none.
+    /// Summarizes the server's own data. Unreadable data is treated as empty if `will_discard` is
+    /// set.
     pub fn own_data(&self, will_discard: bool) -> Result<Stored> {
         match self.stored(&[]) {
             Err(_) if will_discard || self.args.dry_run || !self.data.exists() => {
@@ -292,7 +298,8 @@ fn data_dir(config: &ServerConfig, args: &LocalServer) -> Result<PathBuf> {
     Ok(data)
 }
 
-/// The socket that the settings or the command name, or else that of the unit for this file.
+/// Locates the admin socket from the configuration or the command line, falling back to the socket
+/// of the systemd unit that uses `conf`.
 fn socket(ctx: &Context<'_>, settings: &Document, conf: &Path) -> Option<Client> {
     let packaged = Path::new(zoo_cfg::PACKAGED);
     let path = match settings.path("agent.adminSocket") {

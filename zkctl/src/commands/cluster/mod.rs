@@ -1,7 +1,8 @@
-//! cluster: the jobs that set up, change and recover an ensemble.
+//! Implements `zkctl cluster`, which sets up, changes and recovers an ensemble.
 //!
-//! A job changes the files of this host's server only. It checks before it changes anything, sets
-//! data aside instead of deleting it, and keeps no state of its own: repeating it continues it.
+//! These commands modify only the local server's files. They run their checks before making any
+//! change, and set data aside instead of deleting it. They keep no state of their own, so an
+//! interrupted command can simply be run again.
 
 mod args;
 mod status;

@@ -1,7 +1,7 @@
-//! cluster admit, remove and move-leader: jobs that the leader carries out.
+//! Implements the cluster commands that the leader executes: `admit`, `remove` and `move-leader`.
 //!
-//! Root on a member's host gives the order through the local socket. A client may remove a member
-//! by a reconfig, where the servers permit it.
+//! Root on a member's host sends these requests through the local admin socket. A client can also
+//! remove a member with a reconfig, if the servers allow it.
 
 use std::net::ToSocketAddrs;
 
@@ -30,7 +30,7 @@ fn socket_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
     Ok(local_report(ctx)?.or_else(|| demo_server::report(ctx)))
 }
 
-/// The socket of this host's member, its report, and the list in force.
+/// Returns the local member's admin client, its status and the active membership.
 fn local_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
     let Some((client, report)) = socket_report(ctx)? else {
         let message = demo_server::socket_problem(ctx).unwrap_or_else(|| {
@@ -42,13 +42,14 @@ fn local_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
     Ok((client, report, list))
 }
 
-/// The failure for an id that is not in the list.
+/// Builds the error for a server ID that is not in the membership.
 pub fn no_such_member(list: &Ensemble, id: i64) -> Failure {
     let ids: Vec<String> = list.servers.keys().map(ToString::to_string).collect();
     Failure::usage(format!("{id}: no such member; the ids are: {}", ids.join(", ")))
 }
 
-/// The id for a new member: the `given` one, or one that no member's file has for another host.
+/// Chooses the ID of a new member. Unless an ID is `given`, this is higher than any ID that the
+/// members know, so it cannot refer to another host in an outdated configuration file.
 pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[Seen]) -> Result<i64> {
     let known = seen.iter().filter_map(|seen| Some(seen.info.as_ref()?.id_max));
     let id =
@@ -59,7 +60,7 @@ pub fn free_id(list: &Ensemble, given: Option<i64>, seen: &[Seen]) -> Result<i64
     Ok(id)
 }
 
-/// cluster admit
+/// Adds a host to the membership as an observer, so that the members accept its connections.
 pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
     let (client, report, mut list) = local_member(ctx)?;
     let is_plain = list.servers.values().any(|server| server.client.is_some());
@@ -85,7 +86,7 @@ pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
     Ok(())
 }
 
-/// cluster remove
+/// Removes a member, after checking that the remaining members form a quorum.
 pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     let id = args.id;
     let mut local = socket_report(ctx)?;
@@ -94,7 +95,7 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
         None => configuration(ctx)?,
     };
     let mut list = list.ok_or_else(|| standalone(ctx))?;
-    // -s may name another member of the ensemble that this host's server is in.
+    // The local admin socket can still be used if `-s` names another member of the same ensemble.
     local = local.or_else(|| {
         let client = Client::of_host(ctx)?;
         let report = client.report().ok()??;
@@ -163,7 +164,8 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     Ok(())
 }
 
-/// Changes the list as a client, if it has this version or that is -1. Returns the new list.
+/// Sends a reconfig request, and returns the new membership. `config_id` is the expected version of
+/// the membership, or -1 for any version.
 pub fn reconfig(
     ctx: &mut Context<'_>,
     joining: Option<&str>,
@@ -180,7 +182,7 @@ pub fn reconfig(
     Ok(String::from_utf8_lossy(&ctx.conn()?.reconfig(&request)?.0).into_owned())
 }
 
-/// cluster move-leader
+/// Transfers leadership to the given member.
 pub fn move_leader(ctx: &mut Context<'_>, &MoveLeader { id }: &MoveLeader) -> Result<()> {
     let (client, report, list) = local_member(ctx)?;
     if !list.servers.contains_key(&id) {

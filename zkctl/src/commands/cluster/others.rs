@@ -1,4 +1,4 @@
-//! The servers on the other hosts of a list, which may have another list, or no quorum.
+//! Probes the servers on the other hosts, which may have a different membership or no quorum.
 
 use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, Server};
@@ -15,38 +15,39 @@ use crate::session::four_letter::{NoAnswer, connect};
 /// How far `cluster recover` raises the epoch.
 pub const EPOCH_LEAP: i64 = 1000;
 
-/// A server that runs as a member of some ensemble, or alone on the data of one.
+/// A server on another host that is running as a member, or standalone on an ensemble's data.
 pub struct Other {
     pub host: String,
-    /// The address of its election port.
+    /// The address of the peer's election port.
     pub election: String,
     pub serves: bool,
-    /// Whether nothing answers at the client port that it is expected to have.
+    /// Whether the peer failed to answer on its expected client port.
     pub is_silent: bool,
-    /// `None` for Apache's server, an older zk-agent, or a client port that is closed to this host.
+    /// The peer's status. It is `None` for ZooKeeper, for an older zk-agent, and if the client port
+    /// is unreachable from this host.
     pub info: Option<MemberStatus>,
-    /// What the server at its address reports, if that one is standalone or has another id.
+    /// The status of the server at the peer's address, if it is standalone or has an unexpected ID.
     pub foreign: Option<MemberStatus>,
 }
 
 impl Other {
-    /// What the server at its address reports, whatever its id is.
+    /// Returns the status of the server at the peer's address, regardless of its ID.
     pub fn found(&self) -> Option<&MemberStatus> {
         self.info.as_ref().or(self.foreign.as_ref())
     }
 
-    /// Whether it serves the data of an ensemble or of a recovery as a standalone server.
+    /// Returns whether the peer is running standalone on data from an ensemble or a recovery.
     pub fn serves_alone(&self) -> bool {
         self.found().is_some_and(|info| info.is_standalone() && info.zxid.epoch() > 0)
     }
 }
 
-/// Whether a history that ends with this txn was recovered, and not written to since.
+/// Returns whether data that ends at `last_txn` was recovered and has had no writes since.
 pub fn is_just_recovered(last_txn: Zxid) -> bool {
     last_txn.epoch() >= EPOCH_LEAP && last_txn.counter() == 0
 }
 
-/// Those of a list that run, without the server `me`. `is_typed` if the list is from the command line.
+/// Returns the members of `list` that are running, excluding `local_id`.
 pub fn running(
     ctx: &Context<'_>,
     local: &Local<'_>,
@@ -82,19 +83,19 @@ pub fn running(
             info: seen.info.clone(),
             foreign: if is_foreign { survey.ask(&client).info } else { None },
         };
-        // Every member listens for votes.
+        // Fall back to the election port, on which every running member listens.
         let answers = other.serves || other.info.is_some() || other.serves_alone();
         (answers || connect(&other.election, survey.limit()).is_ok()).then_some(other)
     });
     Ok(peers.into_iter().flatten().collect())
 }
 
-/// The id under which a list has the server with these addresses.
+/// Returns the ID of the member of `list` that has the same addresses as `server`.
 pub fn id_in(list: &Ensemble, server: &Server) -> Option<i64> {
     list.servers.iter().find(|(_, known)| known.addresses == server.addresses).map(|(id, _)| *id)
 }
 
-/// Whether two lists share a server other than `me` of the first.
+/// Returns whether two memberships have a server in common, ignoring `local_id` in `own`.
 pub fn overlap(own: &Ensemble, local_id: Option<i64>, other: &Ensemble) -> bool {
     own.servers.iter().any(|(id, server)| Some(*id) != local_id && id_in(other, server).is_some())
 }

@@ -1,6 +1,7 @@
-//! cluster recover: begins a new history from this host's data or from a backup.
+//! Implements `cluster recover`, which creates a new ensemble from local data or a backup.
 //!
-//! Old members that are cut off cannot be told from dead ones, so the operator confirms that.
+//! A partitioned member is indistinguishable from a failed one, so the operator must confirm that
+//! all unreachable members are shut down.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -18,7 +19,7 @@ use crate::base::host::of_file;
 use crate::output::printer::{date, printable, remark};
 use crate::session::context::Context;
 
-/// cluster recover
+/// Recovers the data in a higher epoch, and starts the local server on it.
 pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     let local = Local::read(ctx, &args.local)?;
     let new = if args.hosts.is_empty() {
@@ -72,7 +73,7 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     }
     if !args.yes && !args.local.dry_run {
         confirm(false)?;
-        // The question may have been open for long.
+        // Check again, because the operator may have taken a long time to answer.
         check_peers(ctx, args, &local, new.as_ref(), &stored)?;
     }
 
@@ -100,7 +101,8 @@ fn spool_stdin(local: &Local<'_>) -> Result<NamedTempFile> {
     saved.map_err(|error| of_file(&directory, &error))
 }
 
-/// Asks the old and the new members, and returns the highest epoch that any has accepted.
+/// Checks that no old or new member makes the recovery unsafe, and returns the highest epoch that
+/// any of them has accepted.
 fn check_peers(
     ctx: &Context<'_>,
     args: &Recover,
@@ -118,7 +120,7 @@ fn check_peers(
         );
     }
 
-    // The file may lack members that have joined since it was written.
+    // The configuration file may lack members that have joined since it was written.
     let last_active = local.id.and(stored.members.clone());
     let own = [last_active, local.in_force(), local.list.clone()];
     let own = own.into_iter().flatten().map(|list| (list, local.id, false));

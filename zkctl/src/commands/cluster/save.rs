@@ -1,4 +1,4 @@
-//! cluster save-list: brings the list in this host's settings up to date.
+//! Implements `cluster save-list`, which updates the membership in the local configuration file.
 
 use super::args::{DATA, LocalServer, SaveList};
 use super::change::{Change, Data, shell, tell, with_list};
@@ -8,10 +8,10 @@ use crate::base::host;
 use crate::ensemble::admin::Report;
 use crate::session::context::Context;
 
-/// What to do after the list has changed.
+/// The hint that is printed after a membership change.
 pub const ADVICE: &str = "on each other member run: zkctl cluster save-list";
 
-/// cluster save-list
+/// Writes the active membership to the configuration file, and reloads the server.
 pub fn save_list(ctx: &mut Context<'_>, SaveList { conf, reload }: &SaveList) -> Result<()> {
     let server = LocalServer {
         conf: conf.clone(),
@@ -44,7 +44,8 @@ pub fn save_list(ctx: &mut Context<'_>, SaveList { conf, reload }: &SaveList) ->
         change.check(&local)?;
         host::write_like(conf, &change.settings.bytes(), conf)?;
     }
-    // If the server read this list only after the next change, it would take it for an edit.
+    // Reload now. If the server first read this file after the next membership change, it would
+    // mistake the contents for an operator's edit.
     shell(reload)?;
     tell(ctx, &format!("{} has the list in force", conf.display()));
     Ok(())

@@ -1,7 +1,8 @@
-//! cluster status: whether each member serves, and whether it may be stopped.
+//! Implements `cluster status`, which shows whether each member is serving and safe to stop.
 //!
-//! The members are read from the local socket, or else by a session. Without a quorum there is no
-//! session: then they are read from this host's settings, or only the servers of -s are shown.
+//! The membership comes from the local admin socket, or else from a client session. A session needs
+//! a quorum, so without one the command falls back to the local configuration file, and finally to
+//! the servers given by `-s`.
 
 use std::path::Path;
 
@@ -23,7 +24,7 @@ use crate::session::conn::addresses;
 use crate::session::context::Context;
 use crate::session::no_session::quorum_is_lost;
 
-/// Whether two addresses of servers are the same one.
+/// Returns whether two `host:port` addresses refer to the same server.
 fn is_same_server(one: &str, other: &str) -> bool {
     let Some((host, port)) = one.rsplit_once(':') else { return false };
     let Some((other_host, other_port)) = other.rsplit_once(':') else { return false };
@@ -31,7 +32,7 @@ fn is_same_server(one: &str, other: &str) -> bool {
     port == other_port && (host == other_host || (is_local(host) && is_local(other_host)))
 }
 
-/// The ensemble of the settings, if the servers of the call belong to it.
+/// Returns the membership in `conf`, if it includes any of the `named` servers.
 fn configured_membership(conf: &Path, named: &[String]) -> Result<Option<Ensemble>> {
     if !conf.exists() {
         return Ok(None);
@@ -44,13 +45,13 @@ fn configured_membership(conf: &Path, named: &[String]) -> Result<Option<Ensembl
     }))
 }
 
-/// cluster status
+/// Prints a row for each member, and fails unless all members are serving and reachable.
 pub fn status(ctx: &mut Context<'_>) -> Result<()> {
     let named = addresses(&ctx.target.servers)?;
     let own = local_report(ctx)?;
     let survey = survey(ctx, own.as_ref())?;
     let mut report = own.map(|(_, report)| report);
-    // An election is waited for.
+    // Give an election that is in progress time to finish.
     let is_quorum_lost = match &mut report {
         Some(report) if report.serves || report.trouble.is_some() => !report.serves,
         Some(report) => !host::wait_for(survey.limit(), || {
@@ -153,7 +154,7 @@ fn row(
         None => (Value::Null, Value::Null, false),
     };
     let (zxid, remark) = match &member.status {
-        // A member that only the leader has reported has no zxid of its own.
+        // The zxid is unknown if the member's status came only from the leader.
         Status::Serves { zxid, reported, .. } => {
             let certificate = reported.as_deref().and_then(certificate_remark);
             let remark = reachability.fault(member.id).or(certificate);

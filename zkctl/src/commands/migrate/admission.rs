@@ -1,7 +1,8 @@
-//! Compares who is admitted before and after a migration.
+//! Verifies that a migration does not change authentication or access control.
 //!
-//! Two things are compared: the settings of the processes, and what a client without a login may do.
-//! That client changes nothing: its writes name a version that no znode has.
+//! The check compares the settings of the old and new processes, and probes what an unauthenticated
+//! client can do on each. The probe changes nothing, because its writes specify a version that no
+//! znode has.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -23,25 +24,27 @@ use crate::ensemble::servers::CONFIG;
 use crate::session::conn::{Conn, Target};
 use crate::session::four_letter::connect;
 
-/// zk-agent has its admin port on if any other key of that port is set.
+/// The key that enables the admin port. If it is unset, zk-agent enables the port when any other
+/// `admin.*` key is set.
 const ADMIN_ENABLED_KEY: &str = "admin.enableServer";
 
-/// A session that cannot be closed without a login expires soon.
+/// A short timeout for the probe's session, which the server may not let it close without a login.
 const PROBE_SESSION_TIMEOUT_MS: i32 = 6000;
 
 /// How long a server may take to close its port after SIGTERM.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Whether a key decides who is let in, or to which data. An unknown one does in a family of such keys.
+/// Returns whether a key controls which clients have access, or which data they see. An unknown key
+/// does so if it belongs to a family of such keys.
 pub fn decides(name: &str) -> bool {
-    // Of the keys for members, a server rewrites most itself.
+    // The other membership keys are excluded, because the server rewrites most of them itself.
     let is_relevant =
         |key: Key| matches!(key.decides, Some(Access | Data)) || name == "reconfigEnabled";
     let is_relevant_family = |key: Key| key.family_contains(name) && is_relevant(key);
     keys::find(name).map_or_else(|| keys::all().any(is_relevant_family), is_relevant)
 }
 
-/// `key=value` for people.
+/// Formats a setting for a message, hiding secret values.
 pub fn line(key: &str, value: Option<&String>) -> String {
     match value {
         None => format!("no {key}"),
@@ -54,13 +57,15 @@ pub fn line(key: &str, value: Option<&String>) -> String {
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
     pub settings: InForce,
-    /// Keys without an effect on zk-agent.
+    /// The keys that are left out of the comparison, usually because zk-agent ignores them.
     pub idle: BTreeSet<String>,
 }
 
 impl Wanted {
-    /// The keys in which a program differs, each with whether that changes who is let in. Apache's
-    /// server may need more keys than zk-agent for the same effect; of those only privileges count.
+    /// Returns each key whose `actual` value differs, and whether the key affects access.
+    ///
+    /// ZooKeeper may need more keys than zk-agent for the same behavior, so its extra keys are
+    /// reported only if they grant privileges.
     pub fn differences(&self, program: Program, actual: &InForce) -> Vec<(String, bool)> {
         let grants_privilege =
             |key: &str| key.contains("super") || key == "skipACL" && actual[key] == "yes";
@@ -97,7 +102,7 @@ impl Wanted {
         keys.map(|key| (key.clone(), decides(key) || opens(key))).collect()
     }
 
-    /// Lists the settings that decide which clients may connect and that differ.
+    /// Describes the differences that affect client access, if there are any.
     pub fn other_admission(&self, program: Program, actual: &InForce) -> Option<String> {
         let keys = self.differences(program, actual).into_iter().filter(|(_, decides)| *decides);
         let pair = |(key, _): (String, bool)| {
@@ -112,28 +117,29 @@ impl Wanted {
     }
 }
 
-/// Whether a setting turns off a switch that zk-agent has off anyway, as `fips-mode=false` does.
+/// Returns whether a setting disables a feature that is already off by default in zk-agent, such as
+/// `fips-mode=false`.
 fn is_off_by_default(key: &str, value: &str) -> bool {
     value.eq_ignore_ascii_case("false") && keys::find(key).is_some_and(|row| row.defaults_to(value))
 }
 
-/// Whether two values of a key name files with the same content.
+/// Returns whether two values of `key` refer to files with identical contents.
 fn have_same_contents(key: &str, one: &str, other: &str) -> bool {
     let read = |path: &str| std::fs::read(path).ok();
     names_a_file(key) && read(one).is_some_and(|bytes| Some(bytes) == read(other))
 }
 
-/// What a client without a login may do; `None` where the server has not shown it.
+/// The permissions of an unauthenticated client. A field is `None` if the probe was inconclusive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Anonymous {
     is_served: Option<bool>,
     writes_root: Option<bool>,
-    /// The ACL of the ensemble's configuration lets nobody write.
+    /// Whether the client can write to `/zookeeper/config`, whose ACL allows no writes.
     skips_acls: Option<bool>,
 }
 
 impl Anonymous {
-    /// Tries it, at the servers of `target` and with its TLS.
+    /// Probes the servers of `target`, using its TLS settings but not its logins.
     pub fn of(target: &Target) -> Anonymous {
         let target = Target {
             auth: Vec::new(),
@@ -141,7 +147,7 @@ impl Anonymous {
             session_timeout_ms: PROBE_SESSION_TIMEOUT_MS,
             ..target.clone()
         };
-        // With leaderServes=no a leader takes no session.
+        // A leader with `leaderServes=no` accepts no sessions, so a failure here is inconclusive.
         let Ok(conn) = Conn::open(&target) else { return Anonymous::default() };
         let is_allowed = |result: Result<()>| match result.map_err(|failure| failure.exit) {
             Ok(()) | Err(exit::VERSION) => Some(true),
@@ -155,12 +161,13 @@ impl Anonymous {
             }
             is_allowed(conn.set(path, None, i32::MAX).map(drop))
         });
-        // A session that cannot be closed expires.
+        // If closing fails, the session expires on its own.
         let _ = conn.close();
         Anonymous { is_served, writes_root, skips_acls }
     }
 
-    /// Refuses settings that would admit more: zoo.cfg may have been edited since the server read it.
+    /// Fails if `settings` are more permissive than the running server. This can happen if
+    /// `zoo.cfg` was edited after the server read it.
     pub fn check_settings(&self, settings: &InForce) -> std::result::Result<(), String> {
         let has_value =
             |key, wanted| settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
@@ -197,19 +204,20 @@ impl Anonymous {
     }
 }
 
-/// Whom the old server admitted.
+/// The access rules of the old server, which the new server must match.
 pub struct Admission {
-    /// The way to the client port.
+    /// The connection options for the client port.
     pub target: Target,
     pub anonymous: Anonymous,
     /// The zoo.cfg that the new server should read.
     pub conf: PathBuf,
-    /// `None` if the operator answers for the settings.
+    /// The required settings, or `None` if the operator has taken responsibility for them.
     pub wanted: Option<Wanted>,
 }
 
 impl Admission {
-    /// Checks the new server, which serves. If it admits others than the old one, its process is ended.
+    /// Checks the new server once it is serving, and terminates it if its access rules differ from
+    /// those of the old server.
     pub fn check(&self, program: Program) -> Result<()> {
         let address = &self.target.servers;
         let running = Running::find(&self.conf, address);

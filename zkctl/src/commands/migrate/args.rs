@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-/// The options of both directions.
+/// The options shared by a migration and its rollback.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Common {
     /// zk-agent's configuration file
@@ -29,7 +29,7 @@ pub struct Common {
     pub force: bool,
 }
 
-/// From Apache's server to ours.
+/// The arguments of `migrate from-zookeeper`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct From {
     /// ZooKeeper's zoo.cfg, or the directory that contains it
@@ -42,7 +42,7 @@ pub struct From {
     pub ours: Common,
 }
 
-/// From ours to Apache's.
+/// The arguments of `migrate back-to-zookeeper`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Back {
     #[command(flatten)]

@@ -1,10 +1,11 @@
-//! Keys whose default or meaning differs between Apache's server and zk-agent.
+//! Lists the settings whose default or meaning differs between ZooKeeper and zk-agent.
 
 use zk_config::names::{CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
 
 use super::found::InForce;
 
-/// Each such key that matters with these settings of Apache's server: what changes, and the way back.
+/// Returns the keys whose behavior changes for a ZooKeeper server with the settings `old`. Each
+/// comes with a description of the change and how to revert it.
 pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
     let has = |key: &str| old.contains_key(key);
     let has_value =

@@ -11,7 +11,8 @@ use crate::base::host::{self, agent, of_file};
 /// The settings that decide how a tree is loaded.
 const LOADING_KEYS: [&str; 2] = ["digest.enabled", "emulate353TTLNodes"];
 
-/// Rebuilds the tree in `data`, and compares it with the digests in the log. Returns the problem, if any.
+/// Rebuilds the tree in `data`, and compares it with the digests in the log. Returns a description
+/// of the problem, if there is one.
 pub fn compare_digests(data: &Path, settings: &Document) -> Result<Option<String>> {
     let scratch = tempfile::tempdir_in(data).map_err(|error| of_file(data, &error))?;
     let mut trial = Document::default();

@@ -15,10 +15,11 @@ use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::readable::Reader;
 
-/// At most this much of a JAAS file is read.
+/// The maximum number of bytes read from a JAAS file.
 const JAAS_BYTES_MAX: u64 = 4 << 20;
 
-/// Writes the new settings. With a password in them only root and the server's group may read them.
+/// Writes the new configuration file. If it contains a password, only root and the server's group
+/// can read it.
 pub fn write_settings(to: &Path, file: &Document, reader: Option<&Reader>) -> Result<()> {
     if !file.entries().any(|(key, _)| is_secret(key)) {
         return host::write_like(to, &file.bytes(), to);
@@ -29,7 +30,7 @@ pub fn write_settings(to: &Path, file: &Document, reader: Option<&Reader>) -> Re
         .map_err(|error| host::of_file(to, &error))
 }
 
-/// Marks each file of the plan that the server could not read.
+/// Marks the rows of the plan that refer to files that the server cannot read.
 pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
     for row in &mut plan.rows {
         let Some(key) = row.new_key().filter(|key| names_a_file(key)) else { continue };
@@ -49,7 +50,7 @@ pub fn check(plan: &mut Plan, found: &Found, reader: &Reader) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a password for the user `super` that only zk-agent would accept.
+/// Blocks the migration if zk-agent would accept a `super` password that ZooKeeper rejects.
 pub fn check_super_user(plan: &mut Plan, found: &Found) {
     const KEY: &str = "SASLAuthenticationProvider.superPassword";
     let section = section(&plan.file, found)
@@ -63,7 +64,7 @@ pub fn check_super_user(plan: &mut Plan, found: &Found) {
     }
 }
 
-/// The server's section of the JAAS file. `check-config` reports an invalid file.
+/// Returns the server's section of the JAAS file. An invalid file is reported by `check-config`.
 fn section(file: &Document, found: &Found) -> Option<Section> {
     let jaas = read_jaas(&file.path(JAAS)?, found)?;
     jaas.section(file.value("sasl.serverconfig").unwrap_or("Server")).cloned()
@@ -156,7 +157,7 @@ mod tests {
         assert_eq!(reader.trouble(&key).unwrap(), None);
         assert_eq!(reader.trouble(&keytab).unwrap(), None);
 
-        // The group of a file may be how Apache's server reads it.
+        // ZooKeeper may rely on the file's group to read it, so the group must not change.
         nix::unistd::chown(&trust, None, Some(1.into())).unwrap();
         fs::set_permissions(&trust, fs::Permissions::from_mode(0o640)).unwrap();
         let reason = reader.trouble(&trust).unwrap().unwrap();

@@ -1,7 +1,7 @@
 //! Warns before a rollback if ZooKeeper's FIPS mode would reject SASL passwords.
 //!
-//! This is never a refusal, because the version of a stopped ZooKeeper is unknown, and so are some
-//! of its Java options.
+//! The check only warns, because the version of a stopped ZooKeeper and some of its Java options
+//! are unknown.
 
 use zk_config::keys;
 use zk_config::names::SASL_USERS;

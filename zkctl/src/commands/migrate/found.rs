@@ -1,4 +1,4 @@
-//! The settings that a server has: its zoo.cfg and its options, each as that program reads them.
+//! Combines a server's `zoo.cfg` and Java options in the way that ZooKeeper or zk-agent would.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,40 +18,41 @@ use super::scripts::Scripts;
 use crate::base::zoo_cfg;
 use crate::ensemble::client_addresses::joined;
 
-/// Each key that is set, with its value. Paths are absolute and without links.
+/// The effective value of each key that is set. Paths are absolute, with symbolic links resolved.
 pub type InForce = BTreeMap<String, String>;
 
-/// The path in a value. Java takes a URL for the JAAS file too, and one more `=` before it.
+/// Extracts the path from a setting's value. For the JAAS file, Java also accepts a URL and an
+/// extra leading `=`.
 pub fn path_of(key: &str, value: &str) -> PathBuf {
     PathBuf::from(if key == JAAS { jaas::config_path(value) } else { value })
 }
 
-/// The settings of a server as they were found.
+/// The configuration file and options that were discovered for a server.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
     pub file: Document,
-    /// The `-Dname=value` options; of duplicates the last one.
+    /// The `-Dname=value` options. Only the last value of a repeated name is kept.
     pub properties: Vec<(String, String)>,
     /// Other JVM options.
     pub options: Vec<String>,
     /// The scripts that set the options.
     pub scripts: Scripts,
-    /// The dynamic file, if there is one.
+    /// The dynamic configuration file, if there is one.
     pub dynamic: Option<Document>,
     /// The server's working directory, if it is known.
     pub folder: Option<PathBuf>,
-    /// The options are those of the process, so there are no others.
+    /// Whether the options were read from the running process, and are therefore complete.
     pub runs: bool,
 }
 
 impl Found {
-    /// The settings of a process.
+    /// Collects the settings of a running process.
     pub fn of_process(file: Document, options: &[String], folder: &Path) -> Found {
         let found = Found { file, folder: Some(folder.to_owned()), runs: true, ..Found::default() };
         found.with(options.to_vec())
     }
 
-    /// The settings that a stopped server would start with.
+    /// Collects the settings that a stopped server would start with.
     pub fn of_scripts(file: Document, mut scripts: Scripts) -> Found {
         let options = scripts.options();
         Found { file, scripts, ..Found::default() }.with(options)
@@ -70,7 +71,7 @@ impl Found {
         self
     }
 
-    /// The keys of zoo.cfg in order, each once, with the last value.
+    /// Returns the keys of `zoo.cfg` in order. A repeated key appears once, with its last value.
     pub fn keys(&self) -> Vec<(&str, String)> {
         let mut keys: Vec<&str> = Vec::new();
         for (key, _) in self.file.entries() {
@@ -80,7 +81,7 @@ impl Found {
         keys.into_iter().map(|key| (key, self.file.path(key).unwrap_or_default())).collect()
     }
 
-    /// The value of `-Dname`.
+    /// Returns the value of the option `-Dname`.
     pub fn property(&self, name: &str) -> Option<&str> {
         self.properties
             .iter()
@@ -88,7 +89,8 @@ impl Found {
             .map(|(_, value)| value.as_str())
     }
 
-    /// A value, with the working directory before a relative path.
+    /// Resolves a relative path against the server's working directory. Other values are returned
+    /// unchanged.
     pub fn completed(&self, key: &str, value: &str) -> String {
         if !is_path(key) || value.is_empty() {
             return value.to_owned();
@@ -100,14 +102,16 @@ impl Found {
         }
     }
 
-    /// The directory of `dataDir` or `dataLogDir`. Apache's server reads the path as ISO-8859-1.
+    /// Returns the directory that `dataDir` or `dataLogDir` refers to. ZooKeeper decodes the path
+    /// as ISO-8859-1, so that spelling is tried before UTF-8.
     pub fn directory(&self, key: &str) -> Option<PathBuf> {
         let latin = PathBuf::from(self.completed(key, self.file.value(key)?));
         let utf8 = PathBuf::from(self.completed(key, &self.file.path(key)?));
         Some(if latin.join("version-2").is_dir() { latin } else { utf8 })
     }
 
-    /// What a program makes of these settings. Where it reads both, zoo.cfg wins over an option.
+    /// Returns the settings that take effect in `program`. If it reads a key from both sources,
+    /// `zoo.cfg` overrides the Java option.
     pub fn in_force(&self, program: Program) -> InForce {
         let is_agent = program == Program::ZkAgent;
         let options = self.properties.iter().filter_map(|(name, value)| {
@@ -130,12 +134,13 @@ impl Found {
         settings
     }
 
-    /// The members; `None` also for a list that `check-config` will refuse.
+    /// Returns the membership, or `None` if it is missing or invalid. An invalid membership is
+    /// reported by `check-config`.
     pub fn members(&self) -> Option<Ensemble> {
         zoo_cfg::listed(self.dynamic.as_ref().unwrap_or(&self.file)).ok().flatten()
     }
 
-    /// Where clients on this host connect, and whether they have to speak TLS there.
+    /// Returns the address that local clients connect to, and whether it requires TLS.
     pub fn address(&self, id: Option<i64>) -> (String, bool) {
         let config = ServerConfig::of_document(Path::new("zoo.cfg"), &self.file);
         let endpoints =
@@ -153,7 +158,7 @@ impl Found {
 pub mod tests {
     use super::*;
 
-    /// The settings of a process in `/srv`.
+    /// Builds the settings of a process whose working directory is `/srv`.
     pub fn found(file: &str, options: &str) -> Found {
         let options: Vec<String> = options.split_whitespace().map(str::to_owned).collect();
         Found::of_process(Document::parse(file.as_bytes()).unwrap(), &options, Path::new("/srv"))

@@ -1,8 +1,9 @@
-//! migrate in-place: one ensemble member changes its program, and keeps its id, ports, zoo.cfg and
-//! data directory.
+//! Implements `migrate in-place`, which switches one member between ZooKeeper and zk-agent. The
+//! member keeps its ID, ports, `zoo.cfg` and data directory.
 //!
-//! All checks come before the member is stopped; a refusal has exit code 2. A step that fails later
-//! has exit code 1, and only an export that nobody has written to is undone. Old data is moved aside, never removed.
+//! All checks run before the member is stopped, and a failed check exits with code 2. A later
+//! failure exits with code 1. The only step that is then reverted is an export, provided that no
+//! server has written to it. Old data is moved aside, never deleted.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -27,7 +28,7 @@ use crate::session::conn::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::ask_plain;
 
-/// The program that the member runs afterwards.
+/// The server implementation to switch to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Direction {
     ToZkAgent,
@@ -92,7 +93,7 @@ struct CheckedMember {
     both: Both,
     data: PathBuf,
     log: PathBuf,
-    /// Client addresses of all members, this one first.
+    /// The client addresses of all members, starting with this member.
     addresses: Vec<String>,
     admission: Admission,
 }
@@ -142,7 +143,8 @@ fn check(ctx: &Context<'_>, args: &InPlace) -> Result<CheckedMember> {
     let address = Some(addresses[0].as_str());
     let old = Source::read(&Search { conf, program: target.other(), address, stop: &args.stop })?;
     let agent = args.zk_agent.clone().map_or_else(host::agent, Ok)?;
-    // The export needs the program only after the stop.
+    // Check now that the executable works, because the export runs only after the server has
+    // stopped.
     host::run(Command::new(&agent).arg("--version"))?;
     if !old.data.is_dir() {
         return Err(failed(format!("dataDir {} is not a directory", old.data.display())));
@@ -182,7 +184,8 @@ fn check(ctx: &Context<'_>, args: &InPlace) -> Result<CheckedMember> {
     Ok(CheckedMember { agent, target, both, data: old.data, log: old.log, addresses, admission })
 }
 
-/// Refuses unless zk-agent will start, and have the settings of Apache's server with its Java options.
+/// Checks that zk-agent will start with the same effective settings as ZooKeeper, including the
+/// settings that came from Java options.
 fn check_for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Wanted> {
     let waived = Waived { options: args.options_taken, certificates: args.force };
     let plan = old.plan(agent, None, waived)?;
@@ -201,7 +204,7 @@ fn check_for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Want
     let actual = Found::of_process(old.found.file.clone(), &options, &std::env::current_dir()?);
     let actual = actual.in_force(Program::ZkAgent);
     let mut keys = wanted.differences(Program::ZkAgent, &actual);
-    // The operator's word does not count against what the running server shows.
+    // `--options-taken` cannot waive an access setting that was read from the running server.
     keys.retain(|(_, decides)| !args.options_taken || *decides && old.found.runs);
     for (key, _) in keys {
         let option =
@@ -222,13 +225,14 @@ fn check_for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Want
         return Err(failed(causes.join("; ")));
     }
 
-    // Its warnings name the keys that will have no effect.
+    // Show the output of `check-config`, which warns about keys that will have no effect.
     let mut command = check_config(agent, &args.config, &options);
     run_attached(command.stdout(std::io::stderr()), &format!("zk-agent check-config {config}"))?;
     Ok(wanted)
 }
 
-/// The settings of zk-agent, which Apache's server must have. Its options show only after its start.
+/// Returns the zk-agent settings that ZooKeeper must match. They can be compared only after
+/// ZooKeeper has started, because its Java options are unknown until then.
 fn check_for_zookeeper(args: &InPlace, old: &Source) -> Result<Wanted> {
     if !args.options_taken
         && let Some(reason) = &old.unknown
@@ -255,7 +259,8 @@ fn check_for_zookeeper(args: &InPlace, old: &Source) -> Result<Wanted> {
     Ok(Wanted { settings, ..Wanted::default() })
 }
 
-/// The options that a start command gives zk-agent, as far as they show beforehand.
+/// Returns the options that a start command passes to zk-agent, as far as they can be determined
+/// without running it.
 fn start_options(start: &str) -> Result<Vec<String>> {
     let inherited = match Unit::named(start, &["start", "restart", "enable"]) {
         Some(unit) => unit.agent_options()?,
@@ -271,7 +276,8 @@ fn start_options(start: &str) -> Result<Vec<String>> {
     Ok(inherited.into_iter().chain(given.filter(|word| word.starts_with("-D"))).collect())
 }
 
-/// Refuses unless all members serve, exactly one leads, and the first one may be stopped.
+/// Checks that all members are serving, that there is exactly one leader, and that the first member
+/// is not the leader unless `leader_last` is set.
 fn check_ensemble(
     addresses: &[String],
     modes: &[Option<ServerMode>],
@@ -293,8 +299,11 @@ fn check_ensemble(
     Ok(())
 }
 
-/// An answer counts only for the member that gave it: the addresses must lead to all voters, each once,
-/// and the first to this member. A session's id begins with the last byte of its server's.
+/// Checks that the addresses reach every voter exactly once, and that the first address belongs to
+/// this member.
+///
+/// Servers are identified by opening a session, because the highest byte of a session ID is the
+/// lowest byte of the server ID.
 fn check_ids(
     ctx: &Context<'_>,
     members: &[(&String, Srvr)],
@@ -305,12 +314,13 @@ fn check_ids(
     for (index, (address, status)) in members.iter().enumerate() {
         let target = Target { servers: address.to_string(), tls: None, ..ctx.target.clone() };
         let conn = match Conn::open(&target) {
-            // With leaderServes=no it takes no session; only one address has said that it leads.
+            // A leader with `leaderServes=no` accepts no sessions. It cannot be a duplicate,
+            // because only one address reported that it is the leader.
             Err(_) if status.mode == ServerMode::Leader => continue,
             other => other?,
         };
         let id = (conn.id() >> 56) & 0xff;
-        // A session that cannot be closed expires.
+        // If closing fails, the session expires on its own.
         let _ = conn.close();
         if let Some(other) = seen.insert(id, address) {
             return Err(failed(format!("{other} and {address} are the same server, {id}")));
@@ -359,7 +369,8 @@ fn start(ctx: &Context<'_>, args: &InPlace, member: &CheckedMember) -> Result<()
     }
     member.admission.check(member.target)?;
 
-    // It has caught up once it has all txns that any member had when it began to serve.
+    // The member has caught up once it reaches the highest zxid that any member had when it started
+    // serving.
     let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
     let newest = zxids.max().unwrap_or_default();
     let mut mode = String::new();
@@ -373,8 +384,8 @@ fn start(ctx: &Context<'_>, args: &InPlace, member: &CheckedMember) -> Result<()
     Ok(())
 }
 
-/// Runs a command without capturing its output: a server that it starts in the background would
-/// keep a pipe open for ever.
+/// Runs a command without capturing its output, because a server that it starts in the background
+/// would keep the pipe open forever.
 fn run_attached(command: &mut Command, name: &str) -> Result<()> {
     match command.status() {
         Ok(status) if status.success() => Ok(()),
@@ -383,8 +394,9 @@ fn run_attached(command: &mut Command, name: &str) -> Result<()> {
     }
 }
 
-/// Whether a process has a txn log or zk-agent's lock open. Apache's server closes its port before
-/// it has written everything. Always false on a host without `fuser`.
+/// Returns whether any process has a transaction log or zk-agent's lock file open. This is needed
+/// because ZooKeeper closes its port before it finishes writing. Always returns `false` if `fuser`
+/// is not installed.
 fn has_open_files(member: &CheckedMember) -> bool {
     let logs = [&member.data, &member.log].map(|dir| steps::log_files(&dir.join("version-2")));
     let mut files: Vec<PathBuf> = logs.into_iter().flatten().flatten().collect();
@@ -402,9 +414,10 @@ fn hand_over_data(
     undo: &mut Undo,
 ) -> Result<()> {
     match args.direction {
-        // Files of an earlier migration are older than Apache's, which zk-agent reads in place.
+        // zk-agent reads ZooKeeper's files in place. Any zk-agent files from an earlier migration
+        // are outdated, so they are moved aside.
         Direction::ToZkAgent => {
-            // Apache's server does not need them back.
+            // This step is never reverted, because ZooKeeper does not need these files.
             let mut undo = Undo::default();
             let stamp = steps::stamp();
             for dir in [&member.data, &member.log] {

@@ -1,10 +1,12 @@
-//! migrate: replaces Apache's server on this host by zk-agent, and back.
+//! Implements `zkctl migrate`, which replaces ZooKeeper on this host with zk-agent, or reverts
+//! that.
 //!
-//! `from-zookeeper` and `back-to-zookeeper` copy settings and data. They change nothing before
-//! confirmation, move aside what they replace, and undo their steps if the new server does not
-//! serve. `in-place` keeps zoo.cfg and the data directory. Settings and data are interpreted only
-//! by `zk-agent check-config`, `verify`, `log` and `export`. No migration succeeds if the new server
-//! admits other clients than the old one.
+//! `from-zookeeper` and `back-to-zookeeper` copy the configuration and data. They change nothing
+//! until the operator confirms, move aside any files that they replace, and revert their steps if
+//! the new server fails to start. `in-place` keeps `zoo.cfg` and the data directory.
+//!
+//! Validating the configuration and reading data files are left to zk-agent's subcommands. A
+//! migration fails if the new server's access rules differ from those of the old server.
 
 mod newest;
 mod running;
@@ -39,7 +41,7 @@ use newest::Program;
 use plan::{Destination, Disposition, Plan, Row};
 use source::{Search, Source, Waived};
 
-/// Takes over from an Apache server on this host, and goes back.
+/// The subcommands that migrate a server from ZooKeeper to zk-agent and back.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum MigrateCommand {
     /// Copy ZooKeeper's configuration and data, and start zk-agent in its place
@@ -50,7 +52,7 @@ pub enum MigrateCommand {
     InPlace(in_place::InPlace),
 }
 
-/// Apache's server, whose unit the command `stop` may name.
+/// Inspects the ZooKeeper installation. The `stop` command may identify its systemd unit.
 fn find_zookeeper(conf: &Path, stop: Option<&str>) -> Result<Source> {
     let stop = stop.unwrap_or(steps::STOP_APACHE);
     Source::read(&Search { conf, program: Program::Apache, address: None, stop }).map_err(unchanged)
@@ -80,7 +82,7 @@ fn build_plan(source: &Source, args: &From) -> Result<Plan> {
 fn print_plan(ctx: &mut Context<'_>, plan: &Plan) -> Result<()> {
     let rows = plan.rows.iter().map(|row| {
         let or_null = |text: &str| if text.is_empty() { Value::Null } else { json!(text) };
-        // People share this table when they ask for help.
+        // Hide secrets, because operators share this table when they ask for help.
         let secret = is_secret(&row.key) && !row.value.is_empty();
         let value = if secret { json!("(not shown)") } else { or_null(&row.value) };
         vec![json!(row.key), value, json!(row.disposition.name()), or_null(&row.remark)]
@@ -98,7 +100,7 @@ fn confirm(common: &Common, question: &str) -> Result<()> {
     Err(Failure::new(exit::UNCONFIRMED, "migrate: nothing was changed; add --yes to proceed"))
 }
 
-/// In an ensemble the other members must keep a quorum while this one is down.
+/// Checks that the other members will keep a quorum while this member is down.
 fn check_safe_to_stop(ctx: &Context<'_>, address: &str, common: &Common) -> Result<()> {
     if common.force {
         return Ok(());
@@ -121,7 +123,8 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     let source = find_zookeeper(&args.conf, common.stop.as_deref())?;
     let mut plan = build_plan(&source, args)?;
     let mut admission = source.admission(ctx, &common.to);
-    // Not if options are unknown: then that is the cause.
+    // Skip this check if the plan is already blocked, because unknown Java options would be the
+    // real cause of a mismatch.
     if !plan.stops()
         && let Err(reason) = admission.anonymous.check_settings(&plan.wanted().settings)
     {
@@ -150,7 +153,8 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     {
         status.check_release(&source.address).map_err(unchanged)?;
     }
-    // Before the first migration zk-agent may have served on its own, as the package starts it.
+    // Skip this check for the first migration. The package starts zk-agent on installation, so it
+    // may have unrelated newer files.
     if steps::origin(&common.to).is_ok() {
         steps::both(&source, common)?
             .check_is_behind(Program::ZkAgent, before.as_ref().map(|status| status.program))
@@ -174,15 +178,17 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     Ok(())
 }
 
-/// The settings of zk-agent that Apache's server must have too: they may have changed since the migration.
-/// A start command may add options, so only without one is a difference known beforehand.
+/// Returns zk-agent's current settings, which ZooKeeper must match after the rollback.
+///
+/// The settings may have changed since the migration. A difference is an error unless there is a
+/// custom start command, which may add the missing options.
 fn required_for_rollback(zookeeper: &Source, common: &Common) -> Result<Option<Wanted>> {
     let search = Search { conf: &common.to, program: Program::ZkAgent, address: None, stop: "" };
     let agent = Source::read(&search).map_err(|failure| {
         unchanged(Failure::new(failure.exit, format!("{failure}, or add --options-taken")))
     })?;
     let settings = agent.found.in_force(Program::ZkAgent);
-    // Each program has directories of its own, and Apache's admin port has other rules.
+    // Each program has its own directories, and ZooKeeper's admin port follows different rules.
     let is_program_specific = |key: &&String| {
         key.starts_with("admin.")
             || keys::find(key).is_some_and(|row| row.decides == Some(Decides::Data))
@@ -191,7 +197,7 @@ fn required_for_rollback(zookeeper: &Source, common: &Common) -> Result<Option<W
         Wanted { idle: settings.keys().filter(is_program_specific).cloned().collect(), settings };
 
     let actual = zookeeper.found.in_force(Program::Apache);
-    // A start command has had the former options before, and probably has them still.
+    // A custom start command probably still passes the options that ZooKeeper had before.
     let former =
         if common.start.is_some() { steps::former_options(&common.to) } else { Vec::new() };
     let expected_options: Vec<_> =
@@ -216,7 +222,7 @@ fn required_for_rollback(zookeeper: &Source, common: &Common) -> Result<Option<W
             Some(_) => eprintln!("zkctl: unless --start gives these options, {message}"),
         }
     }
-    // Without the rights to read the process of zk-agent, that of Apache's server will not show either.
+    // If zk-agent's process cannot be inspected, ZooKeeper's process cannot be inspected either.
     Ok(agent.unknown.is_none().then_some(wanted))
 }
 

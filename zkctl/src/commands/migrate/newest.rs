@@ -1,7 +1,7 @@
-//! Which of the two programs has the newest data on this host. Changes nothing.
+//! Determines whether ZooKeeper or zk-agent has the newest data on this host, without changing it.
 //!
-//! Zxids cannot tell, because both may have gone on from the same one. So a program is ahead when it
-//! has logged txns of its own, and has written its files last.
+//! Comparing zxids is not enough, because both programs may have continued from the same zxid.
+//! Instead, a program is ahead if it has logged its own transactions and was the last to write.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -9,7 +9,7 @@ use std::time::SystemTime;
 
 use crate::base::failure::{Failure, Result, exit};
 
-/// One of the two servers.
+/// A server implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
     ZkAgent,
@@ -29,16 +29,17 @@ impl Program {
     }
 }
 
-/// The files of both programs.
+/// The data directories of both ZooKeeper and zk-agent.
 pub struct Both {
     agent: PathBuf,
-    /// The folders of snapshots and of the log.
+    /// zk-agent's snapshot and log directories, in that order.
     ours: [PathBuf; 2],
     apaches: [PathBuf; 2],
 }
 
 impl Both {
-    /// Takes the zk-agent program, and each server's dataDir and dataLogDir.
+    /// Locates the files from each server's `dataDir` and `dataLogDir`. `agent` is the path of the
+    /// zk-agent executable.
     pub fn new(agent: &Path, agent_dirs: [&Path; 2], zookeeper_dirs: [&Path; 2]) -> Both {
         Both {
             agent: agent.to_owned(),
@@ -51,7 +52,7 @@ impl Both {
         if program == Program::Apache { &self.apaches } else { &self.ours }
     }
 
-    /// The rest of the name, and the time, of each file with this prefix.
+    /// Returns the name suffix and modification time of each file whose name starts with `prefix`.
     fn files(&self, program: Program, prefix: &str) -> impl Iterator<Item = (String, SystemTime)> {
         let entries = self.folders(program).iter().flat_map(std::fs::read_dir).flatten().flatten();
         entries.filter_map(move |entry| {
@@ -60,7 +61,7 @@ impl Both {
         })
     }
 
-    /// Whether the other program's files lack txns that this one has logged.
+    /// Returns whether `program` has logged transactions that the other program's files lack.
     pub fn is_ahead(&self, program: Program) -> bool {
         let last_modified = |program| {
             self.files(program, "log")
@@ -73,7 +74,7 @@ impl Both {
 
     fn has_logged(&self, program: Program) -> bool {
         if program == Program::Apache {
-            // An export has one log, with the zxid of its snapshot.
+            // An untouched export has a single log file, named with the same zxid as its snapshot.
             let zxids = |prefix| {
                 self.files(program, prefix)
                     .filter_map(|(rest, _)| u64::from_str_radix(rest.split('.').next()?, 16).ok())
@@ -84,12 +85,14 @@ impl Both {
         let mut log = Command::new(&self.agent);
         log.arg("log").arg(&self.ours[1]).stdout(Stdio::piped()).stderr(Stdio::null());
         let Ok(mut child) = log.spawn() else { return true };
-        // The first byte is enough, and the closed pipe ends the tool.
+        // One byte of output proves that there is a transaction. Closing the pipe stops the
+        // command.
         let first = child.stdout.take().map(|mut out| std::io::Read::read(&mut out, &mut [0]));
         child.wait().is_err() || !matches!(first, Some(Ok(0)))
     }
 
-    /// Refuses to give `target` the other program's files when its own are newer, or while it serves.
+    /// Checks that `target` can take over the other program's data. Fails if `target` is already
+    /// serving or has newer files.
     pub fn check_is_behind(&self, target: Program, serving: Option<Program>) -> Result<()> {
         if serving == Some(target) {
             return Err(Failure::new(exit::NO, format!("{} serves here already", target.name())));
@@ -105,8 +108,8 @@ impl Both {
         Err(Failure::new(exit::NO, message))
     }
 
-    /// What to tell the operator after a failed start of `target`; `None` if the other program may be
-    /// started again.
+    /// Returns the warning to print after `target` has failed to start properly, or `None` if it is
+    /// safe to restart the other program.
     pub fn warning(&self, target: Program, is_running: bool) -> Option<String> {
         let state = match (self.is_ahead(target), is_running) {
             (true, _) => "has the newest data",

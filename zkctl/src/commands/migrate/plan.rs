@@ -1,7 +1,7 @@
-//! Plans the conversion of an Apache server's settings. Pure, except for the `check` callback.
+//! Plans how to convert a ZooKeeper configuration for zk-agent, without changing any files.
 //!
-//! Keys are kept unchanged, except for those that name directories. Java properties become keys.
-//! The warning of `check-config` for a key is added to its row.
+//! Keys keep their values unless they refer to paths, and Java properties become keys. Each warning
+//! from `check-config` is added to the row for its key.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,8 @@ use super::newest::Program;
 use crate::base::failure::Result;
 use crate::base::zoo_cfg::DYNAMIC;
 
-/// Prefixes of the properties by which Java itself refuses clients, and for which there is no key.
+/// The prefixes of properties that make Java itself reject clients. zk-agent has no equivalent
+/// keys.
 const JAVA_SECURITY_PREFIXES: &[&str] = &[
     "java.security.properties",
     "jdk.tls.server.protocols",
@@ -27,31 +28,31 @@ const JAVA_SECURITY_PREFIXES: &[&str] = &[
 
 const JVM_ONLY_REMARK: &str = "a matter of the Java virtual machine";
 
-/// Prefixes of the logging properties that Apache's start script sets.
+/// The prefixes of the logging properties that ZooKeeper's start script sets.
 const LOGGING_PREFIXES: &[&str] =
     &["log.", "root.logger", "console.", "tracelog.", "jmx.", "logback."];
 
-/// What becomes of a key.
+/// The outcome of the migration for one setting. `Unreadable` and all later variants block it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Disposition {
-    /// It stays.
+    /// The setting is copied unchanged.
     Kept,
-    /// It gets another value, or was a Java property.
+    /// The setting gets a new value, or is converted from a Java property.
     Renamed,
-    /// Its meaning or its default is another one.
+    /// The setting has a different meaning or default in zk-agent.
     Changed,
-    /// It has no effect.
+    /// The setting has no effect in zk-agent.
     Ignored,
-    /// The migration stops because the server could not read the file that it names.
+    /// The server would be unable to read the file that the setting refers to.
     Unreadable,
-    /// The migration stops because of it.
+    /// The setting cannot be migrated.
     Unsupported,
-    /// The same, unless the operator answers for the Java options.
+    /// A Java option cannot be read or converted. `--options-taken` overrides this.
     Unknown,
 }
 
 impl Disposition {
-    /// The name in the table.
+    /// Returns the label that is shown in the plan.
     pub fn name(self) -> &'static str {
         match self {
             Disposition::Kept => "kept",
@@ -64,16 +65,15 @@ impl Disposition {
     }
 }
 
-/// A row of the table.
+/// One setting in the migration plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// The key, as Apache's server has it.
+    /// The original key or Java option.
     pub key: String,
-    /// Its value there.
+    /// The original value.
     pub value: String,
-    /// What becomes of it.
     pub disposition: Disposition,
-    /// The new value, or the reason.
+    /// The new value, or an explanation of the disposition.
     pub remark: String,
 }
 
@@ -82,7 +82,7 @@ impl Row {
         Row { key: key.to_owned(), value: value.to_owned(), disposition, remark: remark.into() }
     }
 
-    /// The key in zk-agent's file, if the row has one.
+    /// Returns the corresponding key in zk-agent's configuration file, if there is one.
     pub fn new_key(&self) -> Option<&str> {
         if self.disposition == Disposition::Ignored {
             return None;
@@ -93,7 +93,7 @@ impl Row {
         }
     }
 
-    /// Whether it stops the migration.
+    /// Returns whether this setting blocks the migration.
     pub fn stops(&self) -> bool {
         self.disposition >= Disposition::Unreadable
     }
@@ -101,36 +101,37 @@ impl Row {
 
 /// The result of `check-config`.
 pub enum Verdict {
-    /// The refused line (0 for the whole file), and the message.
+    /// The file was rejected. Contains the line number (0 for the whole file) and the message.
     Refused(usize, String),
-    /// Accepted, with key and text of each warning.
+    /// The file was accepted. Contains the key and text of each warning.
     Taken(Vec<(String, String)>),
 }
 
-/// The new settings, and the table of what became of the old ones.
+/// The new configuration, together with the outcome for each original setting.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
-    /// The new file. Keys without effect stay in it, for a migration back by hand.
+    /// The new configuration file. Ignored keys are kept, to make a manual rollback easier.
     pub file: Document,
-    /// The table.
     pub rows: Vec<Row>,
-    /// The keys of the file that have no effect.
+    /// The keys in `file` that have no effect in zk-agent.
     pub idle: BTreeSet<String>,
 }
 
 impl Plan {
-    /// Whether something stops the migration.
+    /// Returns whether any setting blocks the migration.
     pub fn stops(&self) -> bool {
         self.rows.iter().any(Row::stops)
     }
 
-    /// What zk-agent must have. Call it when the files that the plan names exist.
+    /// Returns the settings that zk-agent must run with. Paths are resolved, so call this only
+    /// after the files that the plan refers to exist.
     pub fn wanted(&self) -> Wanted {
         let found = Found { file: self.file.clone(), ..Found::default() };
         Wanted { settings: found.in_force(Program::ZkAgent), idle: self.idle.clone() }
     }
 
-    /// Gives the row of a key in the new file another disposition, or adds a row. The first refusal stays.
+    /// Updates the row for a key of the new file, or adds a row. A row that already blocks the
+    /// migration is never overwritten.
     pub fn mark(&mut self, key: &str, disposition: Disposition, remark: &str) {
         match self.rows.iter_mut().find(|row| row.new_key() == Some(key)) {
             Some(row) if !row.stops() => {
@@ -147,8 +148,8 @@ impl Plan {
             let resolved = found.completed(key, &value);
             let (disposition, new, remark) = match (key, destination) {
                 (DYNAMIC, _) if found.dynamic.is_none() => {
-                    // Without the member list the server would start standalone and accept its own
-                    // writes.
+                    // Without a membership, the server would start standalone and accept writes on
+                    // its own.
                     let reason = "no such file, neither beside zoo.cfg nor in the folder above; \
                                   write its whole path into zoo.cfg";
                     (Disposition::Unsupported, None, reason.to_owned())
@@ -221,7 +222,7 @@ impl Plan {
                     (Disposition::Renamed, format!("{key} in zoo.cfg"))
                 }
             };
-            // Any other property may be a password that a JAAS file names.
+            // Hide the values of unknown properties, because a JAAS file may use them as passwords.
             let is_known = key_of_option(name).is_some() || disposition != Disposition::Ignored;
             let shown = if is_known { found.scripts.shown(value) } else { String::new() };
             self.rows.push(Row::new(&format!("-D{name}"), &shown, disposition, remark));
@@ -245,7 +246,8 @@ impl Plan {
         }
     }
 
-    /// Each key that `check` refuses is left out, until it accepts the rest. Returns its warnings.
+    /// Runs `check` repeatedly, marking and omitting each rejected key until the rest of the file
+    /// is accepted. Returns the warnings from the last run.
     fn drop_refused(&mut self, check: &mut Checker<'_>) -> Result<Vec<(String, String)>> {
         let mut file = self.file.clone();
         loop {
@@ -278,7 +280,7 @@ impl Plan {
     fn add_warning(&mut self, key: &str, text: &str) {
         let kind = WarningKind::of(text);
         if text.ends_with(UNMARKED) {
-            // The warnings of both stores come under the key of the first.
+            // Warnings about the trust store are reported under the key store's key.
             self.mark(&key.replace("keyStore", "trustStore"), Disposition::Unsupported, text);
         } else if let WarningKind::FailsOnHost(message) = &kind {
             self.mark(key, Disposition::Unsupported, message);
@@ -286,7 +288,8 @@ impl Plan {
             self.mark(key, Disposition::Unsupported, text);
         } else if kind != WarningKind::Advice {
             self.mark(key, Disposition::Ignored, text);
-            // The keys of Java are carried over in any case: what they name decides on identities.
+            // Java's security keys are always compared, because their files determine client
+            // identities.
             if !key.starts_with("java.security.") {
                 self.idle.insert(key.to_owned());
             }
@@ -298,18 +301,18 @@ impl Plan {
     }
 }
 
-/// Runs `check-config` on a file.
+/// A callback that runs `check-config` on a configuration.
 pub type Checker<'a> = dyn FnMut(&Document) -> Result<Verdict> + 'a;
 
 /// The paths that zk-agent will use.
 pub struct Destination {
     /// The data directory.
     pub data: PathBuf,
-    /// The dynamic file, where there is one.
+    /// The dynamic configuration file, if there is one.
     pub dynamic: Option<PathBuf>,
 }
 
-/// Makes a plan. Without `places` the data stays where it is.
+/// Builds the migration plan. Without a `destination`, the data stays in its current directories.
 pub fn plan(
     found: &Found,
     destination: Option<&Destination>,

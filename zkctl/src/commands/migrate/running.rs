@@ -1,7 +1,7 @@
-//! The process of a running server: its options, its zoo.cfg and its working directory.
+//! Finds a running server's process, and reads its options, `zoo.cfg` path and working directory.
 //!
-//! Options come from more places than the files beside `zoo.cfg`: units, their drop-ins, containers.
-//! The command line and the environment of the process have them all, as they were at its start.
+//! Options can come from scripts, systemd units, drop-ins or a container's configuration. Only the
+//! process's command line and environment show all the options that it was started with.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -14,29 +14,29 @@ use super::newest::Program;
 use crate::base::failure::Result;
 use crate::base::host::of_file;
 
-/// The prefix of the main classes of Apache's server; the next argument is the path of zoo.cfg.
+/// The prefix of ZooKeeper's main classes. The argument after the class is the path of `zoo.cfg`.
 const MAIN_CLASS_PREFIX: &str = "org.apache.zookeeper.server.";
 
-/// Options of Java whose value is the next word.
+/// The Java options that take their value from the next argument.
 const OPTIONS_WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --add-opens \
                                   --add-exports --add-modules --add-reads --limit-modules \
                                   --patch-module --upgrade-module-path";
 
-/// A process of either server.
+/// A running ZooKeeper or zk-agent process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Running {
     pub pid: u32,
     pub program: Program,
-    /// Its zoo.cfg, if the command line shows it.
+    /// The path of `zoo.cfg`, if it appears on the command line.
     pub conf: Option<PathBuf>,
     /// The working directory.
     pub folder: PathBuf,
-    /// The options in order; of duplicates the last one is in force.
+    /// The options in order. If an option is repeated, the last occurrence applies.
     pub options: Vec<String>,
 }
 
 impl Running {
-    /// The server that listens at an address of this host, or else the one that was started with `conf`.
+    /// Finds the local server that listens on `address`, or else one that was started with `conf`.
     ///
     /// Fails if a server is found but its options cannot be read.
     pub fn find(conf: &Path, address: &str) -> Result<Option<Running>> {
@@ -45,7 +45,8 @@ impl Running {
         let servers: Vec<CandidateProcess> = ids.filter_map(CandidateProcess::of_server).collect();
         let sockets = listeners(address);
         let by_socket = servers.iter().find(|process| process.holds(&sockets));
-        // A wrapper such as sudo has the same words, and comes before its child.
+        // Search backward, because a wrapper such as sudo has the same arguments and is listed
+        // before its child.
         let by_file = || {
             servers
                 .iter()
@@ -54,7 +55,7 @@ impl Running {
         by_socket.or_else(by_file).map(CandidateProcess::read).transpose()
     }
 
-    /// The zoo.cfg of the process, if that is another file than `conf`.
+    /// Returns the process's configuration file, if it is not the same file as `conf`.
     pub fn other_conf(&self, conf: &Path) -> Option<PathBuf> {
         let own = self.conf.as_ref()?;
         (!is_same_file(&resolve_for_process(self.pid, own), conf)).then(|| self.folder.join(own))
@@ -66,21 +67,22 @@ fn is_same_file(one: &Path, other: &Path) -> bool {
     id(one).is_some_and(|one| Some(one) == id(other))
 }
 
-/// The file that a process means by a path, also in a container.
+/// Resolves `path` as the process sees it, even if the process runs in a container.
 fn resolve_for_process(pid: u32, path: &Path) -> PathBuf {
     let (start, rest) = match path.strip_prefix("/") {
         Ok(rest) => ("root", rest),
         Err(_) => ("cwd", path),
     };
     let start = PathBuf::from(format!("/proc/{pid}/{start}"));
-    // Only its user and root may follow these links. A process that has exited means no file.
+    // Only root and the process's owner can follow these links. If the process has exited, the
+    // result deliberately refers to a nonexistent file.
     match start.metadata() {
         Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => path.to_owned(),
         _ => start.join(rest),
     }
 }
 
-/// The sockets that listen at an address, as the links in `/proc/PID/fd` name them.
+/// Returns the sockets that listen on `address`, in the format of the links in `/proc/PID/fd`.
 fn listeners(address: &str) -> BTreeSet<PathBuf> {
     let wanted: Vec<_> = address.to_socket_addrs().into_iter().flatten().collect();
     let listener = |line: &str| {
@@ -110,12 +112,12 @@ fn listeners(address: &str) -> BTreeSet<PathBuf> {
 struct CandidateProcess {
     pid: u32,
     program: Program,
-    /// The command line without the program.
+    /// The command-line arguments, excluding the program name.
     words: Vec<String>,
 }
 
 impl CandidateProcess {
-    /// `None` for other programs, and for a process that has ended meanwhile.
+    /// Reads a process's command line. Returns `None` if it is not a server or has already exited.
     fn of_server(pid: u32) -> Option<CandidateProcess> {
         let mut words = read_proc_strings(pid, "cmdline").ok().filter(|words| !words.is_empty())?;
         let name = words.remove(0).rsplit('/').next()?.to_owned();
@@ -123,7 +125,7 @@ impl CandidateProcess {
             _ if name == "java" || words.iter().any(|word| word.starts_with(MAIN_CLASS_PREFIX)) => {
                 Program::Apache
             }
-            // The tools of zk-agent begin with their name.
+            // A server starts with an option, whereas zk-agent's tools start with a subcommand.
             first if name.starts_with("zk-agent") && first.starts_with('-') => Program::ZkAgent,
             "--config" => Program::ZkAgent,
             _ => return None,
@@ -150,10 +152,10 @@ impl CandidateProcess {
         Some(resolve_for_process(self.pid, &conf?))
     }
 
-    /// Replaces each word that names a file of options by the words in that file.
+    /// Replaces each reference to a Java options file with the options in that file.
     fn expanded(&self, words: &[String]) -> Result<Vec<String>> {
         let mut all = words.to_vec();
-        // A file of the first kind may name one of the second.
+        // Expand `@` files first, because they may contain `-XX:VMOptionsFile`.
         for prefix in ["@", "-XX:VMOptionsFile="] {
             let mut expanded = Vec::new();
             for word in all {
@@ -202,14 +204,14 @@ impl CandidateProcess {
     }
 }
 
-/// The words of `/proc/PID/cmdline` or `/proc/PID/environ`.
+/// Reads the NUL-separated strings in `/proc/PID/cmdline` or `/proc/PID/environ`.
 fn read_proc_strings(pid: u32, name: &str) -> Result<Vec<String>> {
     let path = PathBuf::from(format!("/proc/{pid}/{name}"));
     let bytes = std::fs::read(&path).map_err(|error| of_file(&path, &error))?;
     Ok(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect())
 }
 
-/// The options before the main class, and the zoo.cfg after it.
+/// Returns the Java options before the main class, and the path of `zoo.cfg` after it.
 fn parse_java_args(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     let class = words.iter().position(|word| word.starts_with(MAIN_CLASS_PREFIX));
     let mut options = Vec::new();
@@ -220,7 +222,7 @@ fn parse_java_args(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
                 remaining.next();
             }
             word if word.starts_with('-') => options.push(word.to_owned()),
-            // Another main class, which embeds the server.
+            // This is the main class of an application that embeds the server.
             _ if class.is_none() => break,
             _ => {}
         }
@@ -228,12 +230,12 @@ fn parse_java_args(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     (options, class.and_then(|index| words.get(index + 1)).map(PathBuf::from))
 }
 
-/// The options that zk-agent takes from its environment.
+/// Returns the options that zk-agent reads from its environment variables.
 pub fn agent_options(variable: impl Fn(&str) -> String) -> Vec<String> {
     keys::options(variable).iter().map(|(name, value)| format!("-D{name}={value}")).collect()
 }
 
-/// The options and the zoo.cfg on the command line of zk-agent.
+/// Returns the `-D` options and the configuration file from zk-agent's command line.
 pub fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     let mut options = Vec::new();
     let mut conf = None;
@@ -249,7 +251,8 @@ pub fn agent_line(words: &[String]) -> (Vec<String>, Option<PathBuf>) {
     (options, conf)
 }
 
-/// Splits at blanks outside quotes. An argument file also has comments, and escapes inside quotes.
+/// Splits `text` at unquoted whitespace. With `is_file`, this follows the syntax of Java argument
+/// files, which also allows comments, and escapes inside quotes.
 pub fn split(text: &str, is_file: bool) -> Vec<String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
@@ -270,7 +273,7 @@ pub fn split(text: &str, is_file: bool) -> Vec<String> {
             },
             (c, Some(open)) if c == open => quote = None,
             ('"' | '\'', None) => quote = Some(c),
-            // Java drops a word that runs into a comment.
+            // Java discards a word that is directly followed by a comment.
             ('#', None) if is_file => {
                 word = None;
                 chars.find(|c| *c == '\n');

@@ -1,16 +1,18 @@
-//! Reads the JVM options from the scripts beside Apache's `zoo.cfg`.
+//! Reads the JVM options from the scripts next to ZooKeeper's `zoo.cfg`.
 //!
-//! Apache's `bin/zkEnv.sh` runs `zookeeper-env.sh` and `java.env` before each start; Debian's
-//! wrapper runs `environment`. They are parsed here, never run: assignments, multi-line quotes and
-//! references to variables. A part that only a run could resolve (a condition, a program's output,
-//! an unknown variable) becomes a [`Doubt`] in the value, so that no option is silently lost.
+//! ZooKeeper's `bin/zkEnv.sh` sources `zookeeper-env.sh` and `java.env` at startup, and Debian's
+//! wrapper sources `environment`. This module never runs those scripts. It parses their
+//! assignments, quotes and variable references instead. Conditions, command substitutions and
+//! unknown variables are recorded as unresolved values, so that no option is silently lost.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// The variables with JVM options; later ones take precedence. `zkServer.sh` puts SERVER_JVMFLAGS
-/// before JVMFLAGS; the others are read by the JVM itself, and by Debian's and Kafka's wrappers.
+/// The variables that contain JVM options, in order of increasing precedence.
+///
+/// `zkServer.sh` puts `SERVER_JVMFLAGS` before `JVMFLAGS`. The other variables are read by the JVM
+/// itself, or by Debian's and Kafka's wrappers.
 const OPTION_VARIABLES: &[&str] = &[
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
@@ -23,10 +25,10 @@ const OPTION_VARIABLES: &[&str] = &[
     "_JAVA_OPTIONS",
 ];
 
-/// Holds the options on the command line of a unit.
+/// A pseudo-variable for the options on a systemd unit's command line.
 const UNIT_COMMAND: &str = "ExecStart";
 
-/// Prefixes of the Java options that configure Apache's server.
+/// The prefixes of the Java options that configure ZooKeeper.
 const SERVER_OPTIONS: [&str; 6] = [
     "-Dzookeeper.",
     "-Djute.",
@@ -36,17 +38,18 @@ const SERVER_OPTIONS: [&str; 6] = [
     "-Djava.security.krb5.",
 ];
 
-/// Delimiters around the index of a doubt in a value. No script contains these characters.
+/// The delimiters of a placeholder, which embeds the index of an unresolved part in a value.
+/// Scripts do not contain these control characters.
 const PLACEHOLDER: (char, char) = ('\u{1}', '\u{2}');
 
-/// A part of a value that cannot be read from the file.
+/// A part of a value that cannot be determined without running the script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Doubt {
-    /// `FILE:LINE`.
+    /// The source location, as `FILE:LINE`.
     pub place: String,
-    /// The part as it is written there.
+    /// The unresolved text as it appears in the script.
     pub what: String,
-    /// Why, and the remedy.
+    /// An explanation with a suggested fix.
     pub why: &'static str,
 }
 
@@ -56,21 +59,21 @@ impl std::fmt::Display for Doubt {
     }
 }
 
-/// Variables as the scripts leave them.
+/// The shell variables that result from reading the start scripts.
 #[derive(Clone, Debug, Default)]
 pub struct Scripts {
     variables: BTreeMap<String, String>,
     doubts: Vec<Doubt>,
-    /// `FILE:LINE` and value of each assignment.
+    /// The location (`FILE:LINE`) and value of each assignment.
     assigned: Vec<(String, String)>,
 }
 
-/// What ends a command.
+/// The token that terminates a shell command.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CommandEnd {
     File,
     Next,
-    /// `&&` or `||`: whether the next command runs depends on this one.
+    /// An `&&` or `||`, which makes the next command conditional.
     Condition,
 }
 
@@ -112,7 +115,7 @@ fn is_name(text: &str) -> bool {
         && chars.all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// `NAME=value` or `NAME+=value`: name, whether it appends, value.
+/// Parses `NAME=value` or `NAME+=value` into the name, whether it appends, and the value.
 fn assignment(word: &str) -> Option<(&str, bool, &str)> {
     let (name, value) = word.split_once('=')?;
     let appends = name.ends_with('+');
@@ -121,13 +124,13 @@ fn assignment(word: &str) -> Option<(&str, bool, &str)> {
 }
 
 impl Scripts {
-    /// Starts without any script. `folder` is the settings' directory, ZOOCFGDIR in the scripts.
+    /// Creates an environment that contains only `ZOOCFGDIR`, the configuration directory.
     pub fn new(conf_dir: &str) -> Scripts {
         let variables = BTreeMap::from([("ZOOCFGDIR".to_owned(), conf_dir.to_owned())]);
         Scripts { variables, ..Scripts::default() }
     }
 
-    /// Reads a script, which sees the variables of the earlier ones.
+    /// Applies the assignments in a script, which can refer to variables from earlier scripts.
     pub fn read(&mut self, file: &str, text: &str) {
         let mut lexer = ScriptLexer { file, line: 1, left: text.chars().peekable() };
         let mut depth = 0;
@@ -141,7 +144,7 @@ impl Scripts {
         }
     }
 
-    /// Sets a variable as a unit does, which replaces its own specifiers, such as `%d`.
+    /// Sets a variable from a systemd unit. Specifiers such as `%d` are recorded as unresolved.
     pub fn set(&mut self, place: &str, name: &str, value: &str) {
         const SPECIFIER: &str = "systemd replaces it at each start; migrate while the server runs";
         let mut parts = value.split('%');
@@ -153,7 +156,7 @@ impl Scripts {
         self.variables.insert(name.to_owned(), text);
     }
 
-    /// Takes the options and the variables among the words of a unit's command.
+    /// Extracts the Java options and variable references from a unit's command line.
     pub fn set_command(&mut self, place: &str, words: &[String]) {
         let words = words.iter().flat_map(|word| word.split_whitespace());
         let words: Vec<&str> =
@@ -165,8 +168,10 @@ impl Scripts {
         self.set(place, UNIT_COMMAND, &value);
     }
 
-    /// The JVM options in order; of duplicates the last one takes effect. A file of options, and a server's
-    /// option in a variable that no known start script reads, are doubts.
+    /// Returns the JVM options in order of increasing precedence.
+    ///
+    /// Options files are reported as unresolved. So are ZooKeeper options in variables that no
+    /// known start script reads.
     pub fn options(&mut self) -> Vec<String> {
         const UNRESOLVED: &str =
             "its options cannot be told from the files; migrate while the server runs";
@@ -191,7 +196,7 @@ impl Scripts {
         options
     }
 
-    /// `FILE:LINE` of the first assignment whose value contains this text.
+    /// Returns the location of the first assignment whose value contains `text`.
     pub fn place(&self, text: &str) -> Option<&str> {
         self.assigned
             .iter()
@@ -199,13 +204,13 @@ impl Scripts {
             .map(|(place, _)| place.as_str())
     }
 
-    /// The first unresolved part of a value, if any.
+    /// Returns the first unresolved part of a value, if any.
     pub fn doubt(&self, text: &str) -> Option<&Doubt> {
         let (_, rest) = text.split_once(PLACEHOLDER.0)?;
         self.doubts.get(rest.split(PLACEHOLDER.1).next()?.parse::<usize>().ok()?)
     }
 
-    /// A value for people: a part that cannot be read is shown as the script has it.
+    /// Formats a value for display, replacing each placeholder with the script's original text.
     pub fn shown(&self, text: &str) -> String {
         let mut shown = text.to_owned();
         while let Some(unresolved) = self.doubt(&shown) {
@@ -216,12 +221,13 @@ impl Scripts {
         shown
     }
 
+    /// Records an unresolved part, and returns its placeholder.
     fn doubtful(&mut self, place: &str, what: String, why: &'static str) -> String {
         self.doubts.push(Doubt { place: place.to_owned(), what, why });
         format!("{}{}{}", PLACEHOLDER.0, self.doubts.len() - 1, PLACEHOLDER.1)
     }
 
-    /// The words of the next command, with their variables replaced, and what ends it.
+    /// Reads the next command, and returns its expanded words and its terminator.
     fn command(&mut self, lexer: &mut ScriptLexer<'_>) -> (Vec<String>, CommandEnd) {
         let mut words: Vec<String> = Vec::new();
         let mut word: Option<String> = None;
@@ -256,7 +262,7 @@ impl Scripts {
         (words, end)
     }
 
-    /// The text up to the next double quote.
+    /// Reads and expands the text up to the closing double quote.
     fn quoted(&mut self, lexer: &mut ScriptLexer<'_>) -> String {
         let mut text = String::new();
         while let Some(c) = lexer.next().filter(|c| *c != '"') {

@@ -1,4 +1,4 @@
-//! A server on this host: its settings, its directories and its address. Changes nothing.
+//! Discovers the configuration, directories and address of a local server, without changing it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -26,37 +26,37 @@ use crate::session::conn::Target;
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, ask_plain, connect};
 
-/// What Debian's init script reads besides the folder of settings.
+/// A file outside the configuration directory that Debian's init script also reads.
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
 
-/// The scripts beside zoo.cfg that set JVM options, in the order in which they run: Debian's, then
-/// those of Apache's bin/zkEnv.sh.
+/// The scripts next to `zoo.cfg` that set JVM options, in execution order. The first is Debian's,
+/// and the others are sourced by ZooKeeper's `bin/zkEnv.sh`.
 const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
 
-/// Time limit for one answer.
+/// How long to wait for a server to reply.
 pub const ANSWER: Duration = Duration::from_secs(3);
 
-/// How to find a server.
+/// The information needed to find a server on this host.
 pub struct Search<'a> {
-    /// Its zoo.cfg, or the directory that contains it.
+    /// The server's `zoo.cfg`, or the directory that contains it.
     pub conf: &'a Path,
     pub program: Program,
-    /// Its plain client address, if that is not to be taken from the settings.
+    /// A plaintext client address that overrides the configured address.
     pub address: Option<&'a str>,
-    /// The command that stops it, which may name its unit.
+    /// The command that stops the server, which may identify its systemd unit.
     pub stop: &'a str,
 }
 
-/// What the operator answers for.
+/// The checks that the operator has chosen to override.
 #[derive(Clone, Copy)]
 pub struct Waived {
-    /// Java options that cannot be read or carried over.
+    /// Whether to allow Java options that cannot be read or converted.
     pub options: bool,
-    /// Certificates that zk-agent refuses.
+    /// Whether to allow certificates that zk-agent rejects.
     pub certificates: bool,
 }
 
-/// A server as it was found.
+/// A ZooKeeper or zk-agent installation on this host.
 pub struct Source {
     pub found: Found,
     pub data: PathBuf,
@@ -64,15 +64,15 @@ pub struct Source {
     pub id: Option<i64>,
     dynamic: Option<PathBuf>,
     pub address: String,
-    /// All client ports require TLS, so `srvr` is sent with zkctl's TLS options.
+    /// Whether all client ports require TLS. If so, `srvr` is sent with zkctl's TLS options.
     tls_alone: bool,
-    /// The process, when it runs.
+    /// The process ID, if the server is running.
     pid: Option<u32>,
-    /// Why the settings of the running server are unknown, with the remedy.
+    /// An explanation and a suggested fix, if the running server's settings cannot be determined.
     pub unknown: Option<String>,
 }
 
-/// The settings of a stopped server, with the options of its unit and of the scripts beside zoo.cfg.
+/// Reads a stopped server's settings, including the options in its systemd unit and start scripts.
 fn read_stopped_settings(conf: &Path, file: Document, stop: &str) -> Result<Found> {
     let conf_dir = host::parent(conf);
     let unit = Unit::find(conf, stop);
@@ -83,7 +83,7 @@ fn read_stopped_settings(conf: &Path, file: Document, stop: &str) -> Result<Foun
 
     let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| conf_dir.join(name)).collect();
     if conf_dir.starts_with("/etc/zookeeper") {
-        // Read after Debian's other file, so that it wins.
+        // This file overrides Debian's `environment` file, so it is read second.
         files.insert(1, PathBuf::from(DEBIAN_DEFAULTS));
     }
     for file in files {
@@ -99,7 +99,8 @@ fn read_stopped_settings(conf: &Path, file: Document, stop: &str) -> Result<Foun
     Ok(Found { folder: unit.and_then(|unit| unit.folder()), ..Found::of_scripts(file, scripts) })
 }
 
-/// Reads the dynamic file and `myid`. Returns the data directory, the dynamic file's path and the id.
+/// Reads the dynamic configuration file and `myid`. Returns the data directory, the path of the
+/// dynamic configuration file and the server ID.
 fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
     let Some(data) = found.directory("dataDir") else {
         let message = format!("{} has no dataDir; give the server's zoo.cfg", conf.display());
@@ -113,7 +114,7 @@ fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, O
     Ok((data, dynamic, id))
 }
 
-/// `zk-agent check-config`, with no other options than these.
+/// Builds a `zk-agent check-config` command that uses `options` and inherits no others.
 pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
     let mut command = Command::new(agent);
     command.arg("check-config").arg(file);
@@ -121,7 +122,8 @@ pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
         command.env_remove(name);
     }
 
-    // Everybody can read a command line. An option with a blank has come from one, and needs one.
+    // Pass options in the environment, because any user can read a command line. An option that
+    // contains whitespace must be an argument, but it came from a command line anyway.
     let (arguments, flags): (Vec<&str>, Vec<&str>) =
         options.iter().map(String::as_str).partition(|option| option.contains(char::is_whitespace));
     command.args(arguments).env("JVMFLAGS", flags.join(" "));
@@ -135,12 +137,12 @@ pub struct Srvr {
     pub znodes: Option<u64>,
     pub zxid: Option<Zxid>,
     pub program: Program,
-    /// Such as `3.8.0`.
+    /// The version number, such as `3.8.0`.
     pub release: String,
 }
 
 impl Srvr {
-    /// Parses the answer to `srvr`; `None` if the server does not serve.
+    /// Parses the reply to `srvr`. Returns `None` if the server is not serving.
     pub fn parse(answer: Answer) -> Option<Srvr> {
         let Answer::Text(text) = answer else { return None };
         let status = ServerStatus::parse(&text);
@@ -156,7 +158,8 @@ impl Srvr {
         })
     }
 
-    /// Refuses a member beside which zk-agent cannot serve. The files of any release can be read.
+    /// Fails if this ZooKeeper version cannot run in an ensemble with zk-agent. A standalone server
+    /// always passes, because zk-agent can read the files of any version.
     pub fn check_release(&self, address: &str) -> Result<()> {
         if self.program == Program::ZkAgent || self.mode == ServerMode::Standalone {
             return Ok(());
@@ -179,7 +182,8 @@ impl Srvr {
 }
 
 impl Source {
-    /// Reads the settings, and the options of the process or else of the files that start it.
+    /// Reads a server's configuration. The Java options come from its process if it is running, and
+    /// from its start scripts otherwise.
     pub fn read(search: &Search<'_>) -> Result<Source> {
         let conf =
             &if search.conf.is_dir() { search.conf.join("zoo.cfg") } else { search.conf.into() };
@@ -208,8 +212,8 @@ impl Source {
                 format!("{key} {} is not a directory here; write the whole path", dir.display());
             return Err(Failure::new(exit::NO, message));
         }
-        // In Debian's package myid is a link into /etc, and contains instructions instead of a
-        // number.
+        // In Debian's package, `myid` links to a file in `/etc` that initially contains
+        // instructions instead of a number.
         if id.is_none() && found.members().is_some_and(|list| list.servers.len() > 1) {
             let remedy = "write this server's id (N of server.N) into it";
             let message = format!("{}: holds no number; {remedy}", data.join("myid").display());
@@ -244,14 +248,14 @@ impl Source {
         Ok(Source { found, data, log, id, dynamic, address, tls_alone, pid, unknown })
     }
 
-    /// Plans the settings of zk-agent, and lets its `check-config` check them.
+    /// Plans zk-agent's configuration, and validates it with `zk-agent check-config`.
     pub fn plan(
         &self,
         agent: &Path,
         destination: Option<&Destination>,
         waived: Waived,
     ) -> Result<Plan> {
-        // Mode 700: it may hold passwords.
+        // Keep the directory private, because the trial configuration may contain passwords.
         let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
         let work_dir =
             tempfile::Builder::new().prefix("zkctl-migrate-").permissions(private).tempdir()?;
@@ -284,7 +288,7 @@ impl Source {
     fn check_config(&self, agent: &Path, file: &Document, work_dir: &Path) -> Result<Verdict> {
         let mut file = file.clone();
         let path = work_dir.join("zoo.cfg");
-        // New values come last, so that the other keys keep their line numbers.
+        // Append the overrides, so that the other keys keep their line numbers.
         let mut overrides = Document::default();
         overrides.set("dataDir", &work_dir.display().to_string());
         if let Some(members) = &self.found.dynamic {
@@ -308,7 +312,8 @@ impl Source {
         })
     }
 
-    /// Whom the server admits now. The next one reads `conf`.
+    /// Records the server's current access rules, for comparison with a new server that reads
+    /// `conf`.
     pub fn admission(&self, ctx: &Context<'_>, conf: &Path) -> Admission {
         let tls = if self.tls_alone { ctx.target.tls.clone() } else { None };
         let target = Target { servers: self.address.clone(), tls, ..ctx.target.clone() };
@@ -317,13 +322,14 @@ impl Source {
         Admission { target, anonymous, conf: conf.to_owned(), wanted: None }
     }
 
-    /// Asks the server at this address, Apache's or zk-agent.
+    /// Sends `srvr` to whichever program is listening on the server's address.
     pub fn srvr(&self) -> Option<Srvr> {
         let ask = if self.tls_alone { ask } else { ask_plain };
         Srvr::parse(ask(&self.address, "srvr", ANSWER))
     }
 
-    /// Checks that zkctl can reach the new server: without an answer the migration would be undone.
+    /// Checks that zkctl has the TLS options needed to query the new server. Without them, a
+    /// successful migration would be reverted.
     pub fn may_be_asked(&self, ctx: &Context<'_>) -> Result<()> {
         if !self.tls_alone || ctx.target.tls.is_some() {
             return Ok(());
@@ -336,7 +342,7 @@ impl Source {
         Err(Failure::usage(message))
     }
 
-    /// Notes and warnings for the operator.
+    /// Returns notes and warnings for the operator.
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         for path in [&self.data, &self.log] {
@@ -368,7 +374,8 @@ impl Source {
         remarks
     }
 
-    /// The path of zk-agent's dynamic file, which ends with its version.
+    /// Returns the path for zk-agent's dynamic configuration file, which ends with the membership
+    /// version.
     pub fn dynamic_to(&self, to: &Path) -> Option<PathBuf> {
         let name = self.dynamic.as_ref()?.file_name()?.to_string_lossy().into_owned();
         let version = name.rsplit_once('.').map_or("", |(_, version)| version);

@@ -1,4 +1,4 @@
-//! The steps of a migration. Each can be undone until the new server serves.
+//! Performs the steps of a migration. Each step can be reverted until the new server is serving.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ use crate::base::zoo_cfg;
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
 
-/// How long a server may take to stop, and the other one to serve.
+/// How long to wait for the old server to stop, and for the new server to start serving.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
 // The defaults for `--stop` and `--start` also disable or enable the unit at boot. They avoid
@@ -36,24 +36,24 @@ const STOP_AGENT: &str = "systemctl disable --now --quiet zk-agent.service; syst
                           zk-agent.socket 2> /dev/null; true";
 const START_AGENT: &str = "systemctl enable --now --quiet zk-agent.service";
 
-/// The file beside zk-agent's settings that records the path of Apache's, for the way back.
+/// Returns the path of the file that records where ZooKeeper's configuration is, for a rollback.
 fn origin_file(to: &Path) -> PathBuf {
     with_suffix(to, ".migrated-from")
 }
 
-/// The file beside zk-agent's settings with the keys that Apache's server had from Java options, when a
-/// migration last saw it running. It outlasts a failed migration.
+/// Returns the path of the file that lists the keys that ZooKeeper got from Java options when it
+/// was last seen running. The file is kept even if the migration fails.
 fn options_file(to: &Path) -> PathBuf {
     with_suffix(to, ".migrated-options")
 }
 
-/// Those keys.
+/// Reads the keys that an earlier migration found in ZooKeeper's Java options.
 pub fn former_options(to: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(options_file(to)).unwrap_or_default();
     text.lines().map(str::to_owned).collect()
 }
 
-/// The path of Apache's settings, as `from-zookeeper` recorded it.
+/// Returns the path of ZooKeeper's configuration, as recorded by `from-zookeeper`.
 pub fn origin(to: &Path) -> Result<PathBuf> {
     let file = origin_file(to);
     if !file.exists() {
@@ -68,12 +68,13 @@ fn shell(command: &str) -> Result<()> {
     must(Command::new("/bin/sh").args(["-c", command])).map(|_| ())
 }
 
-/// The date for names of what is moved aside.
+/// Returns the current time as a suffix for files that are moved aside.
 pub fn stamp() -> String {
     let time = jiff::Timestamp::now().to_string();
     time.chars().filter(char::is_ascii_digit).take(14).collect()
 }
 
+/// Prints a progress message, unless the output format is JSON.
 pub fn say(ctx: &Context<'_>, message: &str) {
     if !ctx.printer.json() {
         eprintln!("zkctl: {message}");
@@ -92,7 +93,7 @@ pub fn move_aside(ctx: &Context<'_>, path: &Path, stamp: &str, undo: &mut Undo) 
     Ok(())
 }
 
-/// Copies folders, by reference where the filesystem can.
+/// Copies a file or directory, using reflinks if the file system supports them.
 fn copy(from: &Path, to: &Path) -> Result<()> {
     must(
         Command::new("cp")
@@ -103,13 +104,13 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     .map(|_| ())
 }
 
-/// Durably hands a directory of copied files to the owner of `like`.
+/// Gives a directory of copied files the same owner as `reference`, and syncs it to disk.
 fn hand_over(dir: &Path, reference: &Path) -> Result<()> {
     copy_owner(dir, reference)?;
     sync_directory(dir).map_err(|error| of_file(dir, &error))
 }
 
-/// Gives a tree the owner of `like`.
+/// Recursively changes the owner of `tree` to the owner of `reference`.
 fn copy_owner(tree: &Path, reference: &Path) -> Result<()> {
     must(Command::new("chown").args(["-R", "-h", "--reference"]).arg(reference).arg(tree))
         .map(|_| ())
@@ -136,8 +137,10 @@ fn wait_serving(source: &Source) -> Result<Srvr> {
     })
 }
 
-/// A standalone server must have all txns that its predecessor had. Counts of znodes would not do, because
-/// clients write until the stop and from the start on. A member gets what it lacks from the others.
+/// Checks that a standalone server has all the transactions of its predecessor.
+///
+/// Znode counts cannot be compared, because clients keep writing before and after the switch. An
+/// ensemble member needs no check, because it fetches missing transactions from the leader.
 fn check_no_data_lost(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr) -> Result<()> {
     let served =
         before.filter(|status| status.program != after.program).and_then(|status| status.zxid);
@@ -160,7 +163,8 @@ fn check_no_data_lost(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr)
     }
 }
 
-/// Without the zxid that a command of zk-agent reports, [`compare`] could miss lost transactions.
+/// Builds the error for a zk-agent command that did not report a zxid. Without that zxid, lost
+/// transactions could go unnoticed.
 fn missing_zxid(command: &str) -> Failure {
     let message = format!(
         "zk-agent {command} did not report the newest zxid; install the same version of zk-agent \
@@ -169,7 +173,8 @@ fn missing_zxid(command: &str) -> Failure {
     Failure::new(exit::FAILED, message)
 }
 
-/// The files of both programs. Those of zk-agent may have been moved since the migration.
+/// Locates the data directories of both programs. zk-agent's directories are read from its
+/// configuration, because they may have moved since the migration.
 pub fn both(source: &Source, common: &Common) -> Result<Both> {
     let found = Found { file: zoo_cfg::read(&common.to).unwrap_or_default(), ..Found::default() };
     let data = &found.directory("dataDir").unwrap_or_else(|| common.data_dir.clone());
@@ -177,7 +182,7 @@ pub fn both(source: &Source, common: &Common) -> Result<Both> {
     Ok(Both::new(&agent()?, [data, log], [&source.data, &source.log]))
 }
 
-/// Whether `target` may be what listens at an address.
+/// Returns whether the process that listens on `address` could be `target`.
 pub fn may_run(target: Program, address: &str, status: Option<Srvr>) -> bool {
     match status {
         Some(status) => status.program == target,
@@ -185,7 +190,7 @@ pub fn may_run(target: Program, address: &str, status: Option<Srvr>) -> bool {
     }
 }
 
-/// Refuses the answer of the program that was to be stopped.
+/// Fails if `status` came from the program that should have been stopped, rather than `target`.
 pub fn check_program(target: Program, address: &str, status: Srvr) -> Result<Srvr> {
     if status.program == target {
         return Ok(status);
@@ -198,16 +203,16 @@ pub fn check_program(target: Program, address: &str, status: Srvr) -> Result<Srv
     Err(Failure::new(exit::FAILED, message))
 }
 
-/// The data is ready for the other program.
+/// Data that has been copied or exported, and is ready for the target program.
 pub struct Handed {
     target: Program,
-    /// The newest zxid in that data.
+    /// The newest zxid in the prepared data.
     zxid: Option<Zxid>,
     undo: Undo,
 }
 
-/// Starts the other program, and checks it. A failure is undone only if that program has not written and
-/// cannot any more.
+/// Starts the target program and checks it. After a failure, the migration is reverted only if the
+/// target has written nothing and is no longer running.
 pub fn finish(
     ctx: &Context<'_>,
     source: &Source,
@@ -250,7 +255,7 @@ pub fn finish(
 #[derive(Default)]
 pub struct Undo {
     steps: Vec<Box<dyn FnOnce() -> Result<()>>>,
-    /// The old server was stopped by the operator's command, and no step starts it.
+    /// Whether the old server was stopped by a custom command, so that no undo step restarts it.
     stays_stopped: bool,
 }
 
@@ -263,12 +268,12 @@ impl Undo {
         self.with(move || std::fs::rename(&from, &to).map_err(|error| of_file(&from, &error)));
     }
 
-    /// Undoes everything.
+    /// Reverts all changes, starting with the newest.
     pub fn run(self) -> Result<()> {
         self.steps.into_iter().rev().try_for_each(|step| step())
     }
 
-    /// Undoes everything, and adds the result of that to the failure.
+    /// Reverts all changes, and appends the outcome to `failure`.
     fn because(self, failure: Failure, old: Program) -> Failure {
         let outcome = match (self.stays_stopped, self.run()) {
             (true, Ok(())) => {
@@ -284,7 +289,7 @@ impl Undo {
     }
 }
 
-/// From Apache's server to ours.
+/// Stops ZooKeeper and prepares its data for zk-agent, reverting the changes on failure.
 pub fn forth(ctx: &Context<'_>, source: &Source, plan: &Plan, args: &From) -> Result<Handed> {
     let mut undo = Undo::default();
     match stop_and_copy(ctx, source, plan, &args.ours, &args.conf, &mut undo) {
@@ -315,7 +320,7 @@ fn stop_and_copy(
     }
 
     if common.start.is_none() {
-        // The package may have started it, empty and on the same port.
+        // The package may have started an empty zk-agent on the same port.
         shell(STOP_AGENT)?;
     }
     say(ctx, &format!("stopping {}", source.address));
@@ -375,7 +380,7 @@ fn copy_data(
     hand_over(&copied, data)?;
     let output = must(Command::new(agent()?).arg("verify").arg(data))?;
     let VerifyReport { history_end, mut problems } = parse_verify_output(&output, &copied)?;
-    // Files that a start would skip are reported, but do not stop the migration.
+    // Files that the server would skip at startup are reported, but do not stop the migration.
     problems.extend(compare_digests(data, &plan.file)?);
     let digest_setting = plan.file.value("digest.enabled");
     if !problems.is_empty() {
@@ -401,7 +406,8 @@ fn parse_verify_output(output: &str, directory: &Path) -> Result<VerifyReport> {
     Ok(report)
 }
 
-/// Copies the files of a folder into another, which may hold those of the other directory already.
+/// Copies the files in `from` into `to`, skipping any that already exist there. This merges
+/// separate snapshot and log directories.
 fn copy_into(from: &Path, to: &Path) -> Result<()> {
     if !to.exists() {
         return copy(from, to);
@@ -417,7 +423,7 @@ fn copy_into(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// From ours to Apache's.
+/// Stops zk-agent and exports its data for ZooKeeper, reverting the changes on failure.
 pub fn back(ctx: &Context<'_>, source: &Source, args: &Back) -> Result<Handed> {
     let mut undo = Undo::default();
     match stop_and_export(ctx, source, args, &mut undo) {
@@ -445,7 +451,7 @@ fn stop_and_export(
     zxid.map(Some).ok_or_else(|| missing_zxid("export"))
 }
 
-/// `zk-agent export`, still without its target directory.
+/// Builds a `zk-agent export` command. The caller appends the target directory.
 pub fn export_command(agent: &Path, config: &Path, extended_types: bool) -> Command {
     let mut export = Command::new(agent);
     export.arg("export").arg("--config").arg(config);
@@ -455,8 +461,8 @@ pub fn export_command(agent: &Path, config: &Path, extended_types: bool) -> Comm
     export
 }
 
-/// Runs the export and puts its files in place of `version-2` in Apache's data and log directories.
-/// Returns its zxid.
+/// Runs the export, and installs the result as `version-2` in ZooKeeper's data and log directories.
+/// Returns the newest exported zxid.
 pub fn install_export(
     ctx: &Context<'_>,
     mut export: Command,
@@ -465,7 +471,7 @@ pub fn install_export(
     undo: &mut Undo,
 ) -> Result<Option<Zxid>> {
     let stamp = stamp();
-    // Removed at the end, with the myid of a member's export: Apache's server has its own.
+    // The exported `myid` is deleted along with this directory, because ZooKeeper has its own.
     let work = tempfile::Builder::new()
         .prefix("zk-agent-export.")
         .permissions(PermissionsExt::from_mode(0o700))
@@ -475,7 +481,7 @@ pub fn install_export(
     if exported.code != 0 {
         return Err(Failure::new(exit::FAILED, format!("export: {}", exported.error)));
     }
-    // Warnings about uncommitted txns and TTLs are printed in every output format.
+    // Warnings about uncommitted transactions and TTLs are printed in every output format.
     if !exported.error.is_empty() {
         eprintln!("{}", exported.error);
     }
@@ -505,7 +511,7 @@ pub fn install_export(
     Ok(exported_zxid(&exported.out))
 }
 
-/// The txn logs in a `version-2` directory.
+/// Lists the transaction logs in a `version-2` directory.
 pub fn log_files(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
     let entries = std::fs::read_dir(dir)?.flatten();
     let logs = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("log."));

@@ -1,6 +1,7 @@
-//! The systemd unit of a stopped server, for the Java options in it.
+//! Reads the Java options of a stopped server from its systemd unit.
 //!
-//! The files are read, because systemd does not list a unit that is disabled and stopped.
+//! The unit files are parsed directly, because systemd does not list a unit that is both disabled
+//! and stopped.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,8 @@ use super::scripts::Scripts;
 use crate::base::failure::Result;
 use crate::base::host::of_file;
 
-/// Where units are; the first one wins. systemd's own variable `SYSTEMD_UNIT_PATH` comes before these.
+/// The directories that contain units, in order of decreasing precedence. Any directories in
+/// `SYSTEMD_UNIT_PATH` are searched first.
 const UNIT_DIRS: [&str; 5] = [
     "/etc/systemd/system",
     "/run/systemd/system",
@@ -27,11 +29,11 @@ struct UnitAssignment {
     value: String,
 }
 
-/// The file, the key and the value of each line of a unit and of its drop-ins, in order.
+/// The assignments in a systemd unit and its drop-ins, in order.
 pub struct Unit(Vec<UnitAssignment>);
 
 impl Unit {
-    /// The first unit to which a command applies one of the `verbs` of systemctl.
+    /// Finds the first unit to which `command` applies one of the systemctl `verbs`.
     pub fn named(command: &str, verbs: &[&str]) -> Option<Unit> {
         let unit_dirs = unit_dirs();
         let files = files_by_name(unit_dirs.iter().cloned(), ".service");
@@ -42,7 +44,8 @@ impl Unit {
         names.map(|name| Unit::read(&unit_dirs, &files, &name)).find(|unit| !unit.0.is_empty())
     }
 
-    /// The unit that the command `stop` names, or else one that starts Apache's server with `conf`.
+    /// Finds the unit named in the `stop` command, or else a unit that starts ZooKeeper with
+    /// `conf`.
     pub fn find(conf: &Path, stop: &str) -> Option<Unit> {
         let conf = std::path::absolute(conf).ok()?.display().to_string();
         let starts = |unit: &Unit| {
@@ -67,13 +70,14 @@ impl Unit {
         let mut lines = Vec::new();
         let unit_file = names.iter().find_map(|name| files.get(*name));
         for file in unit_file.into_iter().chain(drop_ins.values()) {
-            // A masked unit, or a link that leads nowhere, sets nothing.
+            // A masked unit or a dangling link contributes no assignments.
             lines.extend(assignments(file, &std::fs::read(file).unwrap_or_default()));
         }
         Unit(lines)
     }
 
-    /// Place and value of a key's lines. An empty one undoes those before it.
+    /// Returns the location and value of each assignment to `key`. As in systemd, an empty value
+    /// cancels all earlier assignments.
     fn values(&self, key: &str) -> impl Iterator<Item = (&str, &str)> {
         let entries: Vec<_> = self
             .0
@@ -86,13 +90,13 @@ impl Unit {
         entries.into_iter().skip(first)
     }
 
-    /// The server's working directory.
+    /// Returns the unit's working directory, if it is an absolute path.
     pub fn folder(&self) -> Option<PathBuf> {
         let (_, dir) = self.values("WorkingDirectory").last()?;
         Some(PathBuf::from(dir.trim_start_matches('-'))).filter(|path| path.is_absolute())
     }
 
-    /// Place, name and value of each variable. Of two with one name the later one counts.
+    /// Returns the unit's environment variables. A later assignment overrides an earlier one.
     fn variables(&self) -> Result<Vec<UnitAssignment>> {
         let mut entries = Vec::new();
         for (location, line) in self.values("Environment") {
@@ -118,7 +122,7 @@ impl Unit {
         Ok(entries)
     }
 
-    /// Sets the variables that the start script inherits, and the options on the command line.
+    /// Adds the unit's environment variables and command-line options to `scripts`.
     pub fn give(&self, scripts: &mut Scripts) -> Result<()> {
         for variable in self.variables()? {
             scripts.set(&variable.location, &variable.key, &variable.value);
@@ -129,7 +133,7 @@ impl Unit {
         Ok(())
     }
 
-    /// The options that zk-agent gets from this unit.
+    /// Returns the options that this unit passes to zk-agent.
     pub fn agent_options(&self) -> Result<Vec<String>> {
         let variables = self.variables()?;
         let value = |name: &str| {
@@ -153,7 +157,7 @@ fn unit_dirs() -> Vec<PathBuf> {
     custom.chain(UNIT_DIRS.map(PathBuf::from)).collect()
 }
 
-/// The files with this ending, each name from the first folder that has it.
+/// Indexes the files that end with `suffix` by name. Earlier directories take precedence.
 fn files_by_name(dirs: impl Iterator<Item = PathBuf>, suffix: &str) -> BTreeMap<String, PathBuf> {
     let mut files = BTreeMap::new();
     for entry in dirs.flat_map(std::fs::read_dir).flatten().flatten() {
@@ -164,7 +168,7 @@ fn files_by_name(dirs: impl Iterator<Item = PathBuf>, suffix: &str) -> BTreeMap<
     files
 }
 
-/// `FILE:LINE`, key and value of each line that is no comment. A backslash continues a line.
+/// Parses the assignments in a file, skipping comments and joining lines that end in a backslash.
 fn assignments(file: &Path, bytes: &[u8]) -> Vec<UnitAssignment> {
     let text = String::from_utf8_lossy(bytes);
     let lines = text.lines().map(str::trim).zip(1..);

@@ -6,7 +6,7 @@ use clap::value_parser;
 
 use crate::base::duration::whole_seconds;
 
-/// Certificates for hosts.
+/// The arguments of `tls init`, which `tls host` also accepts.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Init {
     /// The host names that clients and other servers use to reach the servers
@@ -36,7 +36,7 @@ pub struct HostArgs {
     pub replace: bool,
 }
 
-/// Another client.
+/// The arguments of `tls client`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Client {
     /// The client's name. Its identity in ACLs is x509:CN=NAME
@@ -50,7 +50,7 @@ pub struct Client {
     pub days: u32,
 }
 
-/// New certificates for the same names.
+/// The arguments of `tls renew`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Renew {
     /// The hosts or clients whose certificates to renew (default: all that are not revoked)
@@ -76,7 +76,7 @@ pub struct RevokeArgs {
     pub dir: PathBuf,
 }
 
-/// Switches TLS on.
+/// The arguments of `tls enable`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Enable {
     /// The directory created by tls init

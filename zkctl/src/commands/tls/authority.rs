@@ -1,4 +1,7 @@
-//! A CA in a folder: `ca.pem`, `ca.key`, and a file with certificate and key for each name.
+//! Manages a certificate authority (CA) that is stored in a directory.
+//!
+//! The directory contains `ca.pem`, `ca.key`, and one file with the certificate and key of each
+//! host or client.
 
 use std::fs::{self, File};
 use std::net::IpAddr;
@@ -20,7 +23,7 @@ use crate::output::printer::remark;
 
 pub const DAY: Duration = Duration::from_secs(86_400);
 const CA_DAYS: u32 = 3650;
-/// Issued files are readable by their group too, the CA's key only by its owner.
+/// Issued files are also readable by their group, whereas only its owner can read the CA's key.
 const ISSUED_MODE: u32 = 0o640;
 const KEY_MODE: u32 = 0o600;
 pub const PUBLIC_MODE: u32 = 0o644;
@@ -28,15 +31,15 @@ pub const PUBLIC_MODE: u32 = 0o644;
 /// The subject of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subject {
-    /// Its common name, and the name of its file.
+    /// The common name, which is also used as the file name.
     pub name: String,
-    /// Host names and addresses.
+    /// The host names and IP addresses to include as subject alternative names.
     pub hosts: Vec<String>,
-    /// Whether it is a server's certificate, for clients and peers; otherwise a client's.
+    /// Whether the certificate is valid for server authentication as well as client authentication.
     pub server: bool,
 }
 
-/// A CA.
+/// An open CA that can issue certificates.
 pub struct Authority {
     dir: PathBuf,
     issuer: Issuer<'static, KeyPair>,
@@ -46,7 +49,7 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Makes a CA in a new folder.
+    /// Creates a CA in `dir`. Fails if the directory already contains one.
     pub fn create(dir: &Path) -> Result<Authority> {
         if dir.join("ca.pem").exists() || dir.join("ca.key").exists() {
             return Err(Failure::new(
@@ -61,7 +64,7 @@ impl Authority {
 
         create_dirs(dir, 0o750).map_err(|error| failed(dir, error))?;
         let key = new_key()?;
-        // The suffix tells apart two CAs that were created on the same day.
+        // The suffix distinguishes CAs that were created on the same day.
         let suffix = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
         let name =
             format!("zk-agent CA {} {}", certificate::day(now_s()), suffix.collect::<String>());
@@ -72,7 +75,7 @@ impl Authority {
         Authority::open(dir)
     }
 
-    /// Opens the CA of a folder.
+    /// Opens and locks the CA in `dir`.
     pub fn open(dir: &Path) -> Result<Authority> {
         let path = dir.join("ca.pem");
         let key = dir.join("ca.key");
@@ -88,7 +91,8 @@ impl Authority {
         let name = info.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
         let issuer = Issuer::new(ca_params(&name), key_pair);
         let authority = Authority { dir: dir.to_owned(), issuer, info, _lock: lock(dir) };
-        // Another program may have encoded the CA's name differently.
+        // Issue a trial certificate, because another tool may have encoded the CA's name
+        // differently.
         let trial =
             authority.certificate(&Subject { name, hosts: Vec::new(), server: false }, 1)?;
         let trial = certificate::read(trial.0.der()).map_err(|error| failed(&path, error))?;
@@ -102,7 +106,7 @@ impl Authority {
         &self.dir
     }
 
-    /// The CA's own certificate.
+    /// Returns the CA's own certificate.
     pub fn info(&self) -> &Info {
         &self.info
     }
@@ -116,12 +120,12 @@ impl Authority {
         certificate.issuer_der == self.info.subject_der
     }
 
-    /// The file with the certificate and key of a host or client.
+    /// Returns the path of the file with a host's or client's certificate and key.
     pub fn file_of(&self, name: &str) -> PathBuf {
         self.dir.join(format!("{name}.pem"))
     }
 
-    /// The file with the CA's certificate.
+    /// Returns the path of the CA's certificate.
     pub fn path(&self) -> PathBuf {
         self.dir.join("ca.pem")
     }
@@ -148,7 +152,8 @@ impl Authority {
         Ok((signed, key))
     }
 
-    /// Issues a certificate and writes it with its key. `again` allows replacing an older one.
+    /// Issues a certificate and writes it with its key. An existing file is overwritten only if
+    /// `replace` is set.
     pub fn issue(&self, subject: &Subject, days: u32, replace: bool) -> Result<PathBuf> {
         let path = self.file_of(&subject.name);
         if path.exists() {
@@ -193,7 +198,7 @@ fn already_issued(path: &Path, subject: &Subject) -> Failure {
     Failure::new(exit::EXISTS, format!("{} exists already; {remedy}", path.display()))
 }
 
-/// The certificates that the folder's CA has issued, with their expiry times.
+/// Lists the certificates in `dir` that its CA has issued, with their expiry times.
 pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
     let ca = read(&dir.join("ca.pem"))?;
     let mut issued = Vec::new();
@@ -216,7 +221,7 @@ pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
     Ok(issued)
 }
 
-/// The first certificate of a file.
+/// Reads the first certificate in a file.
 pub fn read(path: &Path) -> Result<Info> {
     let bytes = fs::read(path).map_err(|error| failed(path, error))?;
     let loaded = store::trusted(&bytes, "").map_err(|error| failed(path, error))?;
@@ -228,7 +233,7 @@ fn params(name: &str, days: u32) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
-    // Clocks differ: another host may be a little behind this one.
+    // Backdate the certificate, in case another host's clock is behind.
     params.not_before = (SystemTime::now() - DAY).into();
     params.not_after = (SystemTime::now() + DAY * days).into();
     params.use_authority_key_identifier_extension = true;
@@ -242,7 +247,7 @@ fn ca_params(name: &str) -> CertificateParams {
     params
 }
 
-/// P-256 is the cheapest for servers.
+/// Generates a P-256 key, which is the key type that costs servers the least CPU time.
 fn new_key() -> Result<KeyPair> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
         .map_err(|error| Failure::new(exit::FAILED, format!("tls: no new key: {error}")))
@@ -255,12 +260,12 @@ pub fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
         .map_err(|error| failed(path, error))
 }
 
-/// An error about a file.
+/// Builds an error that is prefixed with a file's path.
 pub fn failed(path: &Path, error: impl std::fmt::Display) -> Failure {
     Failure::new(exit::FAILED, format!("{}: {error}", path.display()))
 }
 
-/// Seconds since 1970.
+/// Returns the current Unix time in seconds.
 pub fn now_s() -> i64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     since.as_secs() as i64

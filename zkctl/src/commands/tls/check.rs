@@ -1,4 +1,4 @@
-//! tls check: finds problems of certificates before they are used.
+//! Implements `tls check`, which finds problems with certificates before they are used.
 
 use std::path::{Path, PathBuf};
 
@@ -77,7 +77,7 @@ fn names(info: &Info) -> String {
     certificate::printable(&names.join(" "))
 }
 
-/// The results for one argument, each with its label.
+/// Checks one argument, and returns a labeled result for each certificate that it refers to.
 fn check(args: &Check, target: &str) -> Vec<(String, Found)> {
     let path = Path::new(target);
     let single = |result| vec![(target.to_owned(), result)];
@@ -111,8 +111,8 @@ fn check_file(args: &Check, path: &Path) -> Found {
     verified(leaf, unusable.or_else(|| refused::of_chain(&settings, false)))
 }
 
-/// Consults the CRLs next to the certificate and next to the CA. This is only a warning, because the
-/// servers may use another CRL.
+/// Warns if a CRL next to the certificate or the CA revokes `leaf`. This is not an error, because
+/// the servers may use a different CRL.
 fn remark_if_revoked(path: &Path, ca: &Path, leaf: &Info) {
     let mut dirs: Vec<&Path> = [path, ca].into_iter().filter_map(Path::parent).collect();
     dirs.dedup();
@@ -142,12 +142,13 @@ fn settings(args: &Check, key_store: Option<&Path>) -> Result<Settings> {
     };
     match &args.ca_password_file {
         Some(file) => open(&stores::password(file)?),
-        // The CA's file has no password, or the same one.
+        // Try the CA file without a password first, and then with the key store's password.
         None => open("").or_else(|_| open(&password)),
     }
 }
 
-/// The problem of the certificate that a server presents to this client, if any.
+/// Connects with the client certificate `cert`, and returns any problem with the server's
+/// certificate.
 pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String>> {
     let args = Check {
         what: Vec::new(),
@@ -159,7 +160,7 @@ pub fn server(ca: PathBuf, cert: PathBuf, address: &str) -> Result<Option<String
     check_server(&args, address).map(|(_, fault)| fault)
 }
 
-/// Connects, and checks that the server's certificate is valid for this name.
+/// Connects to `address`, and checks that the server's certificate is valid for its host name.
 fn check_server(args: &Check, address: &str) -> Found {
     let Some((host, Ok(port))) = address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
     else {

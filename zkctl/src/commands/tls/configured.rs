@@ -1,4 +1,4 @@
-//! `tls check zoo.cfg`: checks the stores that the settings name, and TLS to each other member.
+//! Checks the key stores and trust stores in a `zoo.cfg`, and the TLS connections to other members.
 
 use std::path::{Path, PathBuf};
 
@@ -25,7 +25,7 @@ const QUORUM_PREFIX: &str = "ssl.quorum.";
 /// A `zoo.cfg` as the server interprets it.
 struct CheckedConfig(ServerConfig);
 
-/// Checks everything that the file names. Each result is labelled with its key.
+/// Checks every store and peer in a configuration file. Each result is labeled with its key.
 pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
     let document = zoo_cfg::read(path)?;
     let file = CheckedConfig(ServerConfig::of_document(path, &document));
@@ -60,8 +60,8 @@ pub fn check(path: &Path) -> Result<Vec<(String, Found)>> {
     Ok(results)
 }
 
-/// The stores in use with certificates that Java accepts and zk-agent refuses: key, cause and remedy. A
-/// store that cannot be opened is left to the checks of the start.
+/// Finds active stores with certificates that Java accepts but zk-agent rejects, and returns the
+/// key and an explanation for each. Unreadable stores are left to the server's startup checks.
 pub fn refused_in(settings: &Document) -> Vec<(String, String)> {
     let file = CheckedConfig(ServerConfig::of_document(Path::new("zoo.cfg"), settings));
     let state = State::of(settings);
@@ -117,8 +117,10 @@ impl CheckedConfig {
         Ok(Settings { names: Names::Unchecked, ..settings })
     }
 
-    /// Root reads files that the packaged server may not. It is only a warning, since a drop-in of
-    /// the unit may give the server other groups; so a probe that cannot run is passed over too.
+    /// Warns about files that root can read but the packaged server cannot.
+    ///
+    /// The check is advisory, because a systemd drop-in may add the server to other groups. It is
+    /// skipped if it cannot run.
     fn warn_of_unreadable(&self, conf: &Path, state: &State) {
         let packaged_dir = host::parent(Path::new(zoo_cfg::PACKAGED));
         if !conf.canonicalize().is_ok_and(|conf| conf.starts_with(packaged_dir)) {
@@ -142,8 +144,10 @@ impl CheckedConfig {
         }
     }
 
-    /// Clients have trust stores of their own, so the server's need not lead to its certificate. If it
-    /// does, the certificate must also be for servers, and not revoked.
+    /// Checks the certificate that the server presents to clients.
+    ///
+    /// Clients have their own trust stores, so the server does not have to trust this certificate.
+    /// If it does, a trial handshake also checks the certificate's usage and revocation status.
     fn check_for_clients(&self) -> Found {
         let settings = self.open(CLIENT_PREFIX)?;
         let fault = Server::new(&settings).err().map(|refusal| refusal.to_string());
@@ -157,8 +161,8 @@ impl CheckedConfig {
         Ok((info, fault))
     }
 
-    /// Checks this server's certificate and, once it accepts TLS, those at the other members'
-    /// election ports.
+    /// Checks this server's quorum certificate. If the server accepts quorum TLS, this also checks
+    /// the certificates on the other members' election ports.
     fn check_members(
         &self,
         path: &Path,
@@ -166,7 +170,8 @@ impl CheckedConfig {
         state: &State,
     ) -> Result<Vec<(String, Found)>> {
         let servers = zoo_cfg::members(path)?.unwrap_or_default().servers;
-        // Without an id, as on another host, the certificate may be that of any member.
+        // Without `myid`, for example on a host that is not a member, accept any member's
+        // certificate.
         let local_id = self.0.data_dir().ok().flatten().and_then(|data| zoo_cfg::my_id(&data));
         let own = servers.iter().filter(|(id, _)| local_id.is_none_or(|local_id| local_id == **id));
         let hosts: Vec<&str> = own
@@ -196,7 +201,8 @@ impl CheckedConfig {
         Ok(results)
     }
 
-    /// The fault if a certificate names none of these hosts, unless the settings ignore names.
+    /// Returns an error message if the certificate matches none of `hosts` and name checks are
+    /// enabled.
     fn unnamed(&self, info: &Info, hosts: &[&str]) -> Option<String> {
         let is_checked = member_name_check(self.0.values()) != Ok(MemberNameCheck::Ignored);
         // Servers use the common name of a certificate that has no alternative names.

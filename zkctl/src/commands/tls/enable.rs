@@ -1,8 +1,8 @@
-//! tls enable: switches a running ensemble from plain text to TLS without downtime.
+//! Implements `tls enable`, which switches a running ensemble to TLS without downtime.
 //!
-//! All servers get one step of settings before any gets the next, so that they can always talk to
-//! each other. One server is restarted at a time, and only while the others keep the quorum. The
-//! only state is each server's `zoo.cfg`, so the command can be interrupted and run again.
+//! Every server completes a step before any server starts the next, so the servers can always
+//! communicate. They are restarted one at a time, and only while the others have a quorum. All
+//! progress is stored in each server's `zoo.cfg`, so the command can be interrupted and run again.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -24,10 +24,9 @@ use crate::output::printer::{Output, remark};
 use crate::session::context::Context;
 use crate::session::four_letter::host;
 
-/// The event of a server that has been restarted.
+/// The event that is reported once a restarted server has caught up.
 const IN_SYNC_EVENT: &str = "serves, and has what the others have";
 
-/// Pause between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The state of the running command.
@@ -35,7 +34,7 @@ struct TlsRollout<'a, 'b> {
     ctx: &'a mut Context<'b>,
     args: &'a Enable,
     members: Vec<Member>,
-    /// `None` for a standalone server.
+    /// The membership, or `None` for a standalone server.
     ensemble: Option<Ensemble>,
     survey: Survey,
 }
@@ -68,9 +67,10 @@ pub fn run(ctx: &mut Context<'_>, args: &Enable) -> Result<()> {
 }
 
 impl TlsRollout<'_, '_> {
-    /// The order of restarts. A server whose file is changed but not yet in effect comes first: it
-    /// may be down, and then no other can be spared. The leader comes last, so that each step costs
-    /// one election.
+    /// Returns the indexes of the members in restart order.
+    ///
+    /// A server with a pending restart comes first, because it may be down, in which case no other
+    /// server can be stopped. The leader comes last, so that each step causes only one election.
     fn order(&self) -> Vec<usize> {
         let mut order = Vec::new();
         for (index, member) in self.members.iter().enumerate() {
@@ -81,7 +81,7 @@ impl TlsRollout<'_, '_> {
         order.into_iter().map(|(.., index)| index).collect()
     }
 
-    /// The addresses of all servers by id, except that `first` comes first.
+    /// Returns the address of the member at index `first`, followed by the others in ID order.
     fn addresses(&self, first: usize) -> Vec<String> {
         let mut addresses: Vec<String> =
             self.members.iter().map(|member| member.address.clone()).collect();
@@ -89,7 +89,7 @@ impl TlsRollout<'_, '_> {
         addresses
     }
 
-    /// Prints what happens to a server.
+    /// Prints a progress event for a server.
     fn tell(&mut self, index: usize, step: Option<Step>, event: &str) -> Result<()> {
         let member = &self.members[index];
         let id = member.id;
@@ -109,12 +109,12 @@ impl TlsRollout<'_, '_> {
         self.ctx.printer.line(&line)
     }
 
-    /// Brings one server to a step, unless it has it already.
+    /// Advances one server to `step`, unless it has already completed that step.
     fn advance(&mut self, index: usize, step: Option<Step>) -> Result<()> {
         self.ctx.go_on()?;
         let member = &self.members[index];
         let remote = member.conf.remote.clone();
-        // Read it again: after a reconfig the server rewrites the file.
+        // Read the file again, because the server rewrites it after a reconfig.
         let mut conf = if self.args.dry_run {
             member.conf.clone()
         } else {
@@ -170,7 +170,8 @@ impl TlsRollout<'_, '_> {
         self.tell(index, step, if is_table_step { "back in sync" } else { IN_SYNC_EVENT })
     }
 
-    /// Copies certificate and CA beside the settings, if these name none yet.
+    /// Copies the server's certificate and the CA certificate to its configuration directory, if
+    /// the server needs them.
     fn copy_files(&mut self, index: usize, conf: &Conf) -> Result<()> {
         let member = &mut self.members[index];
         let Some(file) = &member.copied else { return Ok(()) };
@@ -184,8 +185,7 @@ impl TlsRollout<'_, '_> {
         Ok(())
     }
 
-    /// Polls until `ask` returns `None`, and prints each new reason to wait. `late` is the error
-    /// text for a timeout.
+    /// Polls until `reason_to_wait` returns `None`, and prints the reason whenever it changes.
     fn wait(
         &mut self,
         index: usize,
@@ -224,7 +224,7 @@ impl TlsRollout<'_, '_> {
         })
     }
 
-    /// Waits until the server serves and has caught up with the others.
+    /// Waits until the server is serving and has caught up with the others.
     fn wait_until_back(&mut self, index: usize, step: Option<Step>) -> Result<()> {
         let id = self.members[index].id;
         let timeout_message = "it was restarted and does not come back; its log has the reason";
@@ -238,14 +238,15 @@ impl TlsRollout<'_, '_> {
         })
     }
 
-    /// Checks that clients can connect with TLS, and prints the command for it.
+    /// Checks that clients can connect with TLS, and prints an example command.
     fn finish(&mut self) -> Result<()> {
         let file = |name: &str| self.args.dir.join(name);
         let mut reachable = Vec::new();
         let mut faults = Vec::new();
         for member in &self.members {
             let state = State::of(&Conf::read(&member.conf.remote, &self.args.conf)?.text);
-            // With certificates of another CA clients have files of their own.
+            // A server that uses another CA cannot be checked with this directory's client
+            // certificate.
             if state.shown.as_ref() != Some(&member.wanted.own) {
                 continue;
             }

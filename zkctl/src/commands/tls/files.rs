@@ -1,8 +1,8 @@
-//! The file operations of `tls enable` on a host. Each is atomic.
+//! Reads and atomically replaces files on a server's host, for `tls enable`.
 //!
-//! A file is written under a temporary name and renamed once it is complete, so a broken connection
-//! leaves the old one. `zoo.cfg` keeps its owner and mode; the server's key belongs to the owner of
-//! the data.
+//! Each file is written under a temporary name and renamed once it is complete, so a broken
+//! connection leaves the old file intact. `zoo.cfg` keeps its owner and mode. The server's key is
+//! owned by the user who owns the data directory.
 
 use std::path::Path;
 
@@ -12,17 +12,16 @@ use super::remote::Remote;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::quoting::sh_quoted;
 
-/// The settings of a server, on its host.
+/// A server's configuration file on a possibly remote host.
 #[derive(Clone, Debug)]
 pub struct Conf {
-    /// The host.
     pub remote: Remote,
     /// The absolute path, with links resolved.
     pub path: String,
     pub text: Document,
 }
 
-/// A script that copies standard input to `$n`, and fails unless it has `bytes` bytes.
+/// Returns a script that copies standard input to `$n`, and fails unless its size is `bytes`.
 fn receive_script(bytes: usize) -> String {
     format!(
         "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection broke \
@@ -31,7 +30,7 @@ fn receive_script(bytes: usize) -> String {
 }
 
 impl Conf {
-    /// Reads the settings of a host.
+    /// Reads the configuration file at `path` on a host.
     pub fn read(remote: &Remote, path: &str) -> Result<Conf> {
         let script = format!(
             "f=$(readlink -f {}) && t=$(cat \"$f\" && echo .) && echo \"$f\" && printf %s \"$t\"",
@@ -49,12 +48,12 @@ impl Conf {
         Ok(Conf { remote: remote.clone(), path, text })
     }
 
-    /// The path of a file beside the settings.
+    /// Returns the path of `name` in the configuration directory.
     pub fn beside(&self, name: &str) -> String {
         Path::new(&self.path).with_file_name(name).display().to_string()
     }
 
-    /// Replaces the settings, if `check-config` accepts them.
+    /// Replaces the configuration file, provided that `check-config` accepts the new contents.
     pub fn write(&mut self, text: &Document) -> Result<()> {
         let bytes = text.bytes();
         let script = format!(
@@ -70,7 +69,7 @@ impl Conf {
         Ok(())
     }
 
-    /// Writes a certificate with its key, for the user who owns the server's data.
+    /// Writes a certificate and key that only the owner of the `data` directory can read.
     pub fn write_key(&self, path: &str, data: &str, bytes: &[u8]) -> Result<()> {
         let script = format!(
             "umask 077 && f={} && n=$f.new && u=$(stat -c %u {}) && rm -f \"$n\" && {} && \
@@ -82,7 +81,8 @@ impl Conf {
         self.remote.run(&script, bytes).map(|_| ())
     }
 
-    /// Writes the CA's certificate. Fails if the file holds another CA: other programs may use it.
+    /// Writes the CA certificate. Fails if the file contains a different CA, because other programs
+    /// may depend on it.
     pub fn write_ca(&self, path: &str, bytes: &[u8]) -> Result<()> {
         let existing = self
             .remote

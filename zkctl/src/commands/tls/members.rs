@@ -19,30 +19,29 @@ use crate::session::conn::addresses;
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, host, remedy};
 
-/// A server.
+/// A server on which TLS is being enabled.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// The id; 0 for a standalone server.
+    /// The server ID, or 0 for a standalone server.
     pub id: i64,
     /// The client address.
     pub address: String,
-    /// Its settings.
     pub conf: Conf,
-    /// The settings that it gets.
+    /// The TLS settings to apply.
     pub wanted: Wanted,
-    /// The local file with its certificate and key, if that must be copied to the host.
+    /// The local certificate and key file, if it still has to be copied to the host.
     pub copied: Option<PathBuf>,
 }
 
 /// All servers of the ensemble, or the standalone server.
 pub struct Members {
-    /// `None` for a standalone server.
+    /// The membership, or `None` for a standalone server.
     pub ensemble: Option<Ensemble>,
-    /// By id.
+    /// The servers in ID order.
     pub list: Vec<Member>,
 }
 
-/// The name of the certificate in a folder that covers all of these hosts.
+/// Returns the name of the certificate in `dir` that covers every name in `hosts`.
 fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<String> {
     let init_command = format!("zkctl tls init {} --dir {}", all_hosts.join(" "), dir.display());
     if !dir.join("ca.pem").exists() {
@@ -82,7 +81,7 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
     }
 }
 
-/// Refuses an Apache server: it has other files and another unit.
+/// Fails if the server is ZooKeeper, which uses different files and a different systemd unit.
 fn check_is_zk_agent(ctx: &Context<'_>, address: &str) -> Result<()> {
     let message = match ask(address, "srvr", limit(ctx)) {
         Answer::Text(text) => match ServerStatus::parse(&text) {
@@ -115,7 +114,7 @@ impl Member {
         let name = match find_certificate(&args.dir, hosts, all_hosts) {
             Ok(name) => name,
             Err(failure) if needs_certificate => return Err(failure),
-            // It has certificates of its own.
+            // The server already has its own certificates.
             Err(_) => hosts[0].to_owned(),
         };
         let file = format!("{name}.pem");
@@ -126,23 +125,23 @@ impl Member {
     }
 }
 
-/// The same failure with the host where it happened.
+/// Prefixes a failure with the host on which it occurred.
 pub fn at_host(remote: &Remote, failure: &Failure) -> Failure {
     Failure { what: format!("{}: {}", remote.name, failure.what), ..failure.clone() }
 }
 
-/// The hosts of a server's line, each once; the first is where it is reached.
+/// Returns the distinct hosts in a member's `server.N` line. The first is used to run commands.
 fn hosts_of(ensemble: &Ensemble, id: i64) -> Vec<&str> {
     let mut known = BTreeSet::new();
     let hosts = ensemble.servers[&id].addresses.iter().map(|address| address.host.as_str());
     hosts.filter(|host| known.insert(*host)).collect()
 }
 
-/// Finds all servers, and refuses a change that could not be completed.
+/// Finds all servers, and checks that TLS can be enabled on each of them.
 pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
     let named = addresses(&ctx.target.servers)?;
     let (data, _) = ctx.conn()?.get(CONFIG, false)?;
-    // The session's server will be restarted.
+    // Close the session, because its server is about to be restarted.
     ctx.close()?;
     let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
         check_is_zk_agent(ctx, &named[0])?;
@@ -185,7 +184,8 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
     Ok(Members { ensemble: Some(ensemble), list })
 }
 
-/// Servers with certificates of another CA would refuse those that get ours.
+/// Fails if only some servers have their own quorum certificates, because those servers would
+/// reject the certificates issued by this CA.
 fn check_stores(list: &[Member]) -> Result<()> {
     let key_stores: Vec<_> = list.iter().map(|member| State::of(&member.conf.text).own).collect();
     let custom = list.iter().zip(&key_stores).find(|(member, key_store)| {

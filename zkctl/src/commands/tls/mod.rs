@@ -1,9 +1,8 @@
-//! tls: certificates for servers and clients, without a CA program, a daemon or the network.
+//! Implements `zkctl tls`, which issues certificates offline and enables TLS on servers.
 //!
-//! A directory holds a CA, its key, its revocation list and everything it has issued. Only `renew`
-//! and `host --replace` overwrite certificates in it.
-//! The files for hosts and clients are copied to them, but the CA's key is not. Only `enable`
-//! changes servers: it copies the files and switches TLS on.
+//! One directory holds a CA, its key, its revocation list and all certificates that it has issued.
+//! Only `renew` and `host --replace` overwrite certificates. Hosts and clients receive copies of
+//! their own files, but never the CA's key. `enable` is the only subcommand that changes servers.
 
 mod args;
 mod serials;
@@ -37,7 +36,7 @@ use crl::RevocationList;
 pub use configured::refused_in;
 pub use remote::Remote;
 
-/// Certificates for TLS.
+/// The subcommands that manage TLS certificates.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum TlsCommand {
     /// Create a CA, a certificate for each host and a client certificate
@@ -56,7 +55,6 @@ pub enum TlsCommand {
     Check(check::Check),
 }
 
-/// Runs a subcommand.
 pub fn run(ctx: &mut Context<'_>, command: &TlsCommand) -> Result<()> {
     match command {
         TlsCommand::Init(args) => init(ctx, args),
@@ -88,7 +86,7 @@ fn server_subjects(args: &Init) -> Result<Vec<Subject>> {
     Ok(subjects)
 }
 
-/// Makes a CA in a new folder, with `localhost.pem` for servers on loopback and `client.pem`.
+/// Creates a CA in `dir`, and issues `localhost.pem` for servers on loopback and `client.pem`.
 pub fn for_localhost(dir: &Path) -> Result<()> {
     let authority = Authority::create(dir)?;
     for (name, hosts) in [
@@ -220,7 +218,7 @@ fn validate_name(name: &str) -> Result<String> {
     Ok(name.to_owned())
 }
 
-/// The host's name, and the addresses that it resolves to on this machine.
+/// Returns `host`, followed by the IP addresses that it resolves to on this machine.
 fn names_and_addresses(host: &str) -> Vec<String> {
     let mut hosts = vec![host.to_owned()];
     if host.parse::<IpAddr>().is_err()

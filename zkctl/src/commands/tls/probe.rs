@@ -14,18 +14,18 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::client_addresses::joined;
 use crate::session::four_letter::connect;
 
-/// Time for a server to answer.
+/// How long to wait for a server to accept a connection or reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait for a refusal of our certificate when no word is sent.
+/// How long to wait for the server to reject the client certificate when no request is sent.
 const ALERT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A certificate that expires within this many days is reported.
 const EXPIRY_WARNING_DAYS: i64 = 14;
 const DAY_S: i64 = 86_400;
 
-/// A certificate and what is wrong with it.
+/// The result of checking a certificate, which contains its details and any problem found.
 pub type Found = Result<(Info, Option<String>)>;
 
-/// A file with its password.
+/// The path and password of a key store or trust store.
 pub type Store<'a> = (&'a Path, String);
 
 /// Reads a file and parses it.
@@ -37,7 +37,7 @@ pub fn read<T, E: Display>(
     parse(&bytes).map_err(|error| failed(path, error))
 }
 
-/// Opens a trust store and a key store, of any format.
+/// Opens a trust store and a key store in any supported format.
 pub fn open(trust: Option<Store<'_>>, key: Option<Store<'_>>) -> Result<Settings> {
     let mut settings = Settings::default();
     if let Some((path, password)) = trust {
@@ -51,7 +51,7 @@ pub fn open(trust: Option<Store<'_>>, key: Option<Store<'_>>) -> Result<Settings
     Ok(settings)
 }
 
-/// The first certificate of a chain.
+/// Parses the first certificate in a chain.
 pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<Info> {
     let first = chain
         .first()
@@ -69,7 +69,7 @@ pub fn verified(info: Info, fault: Option<String>) -> Found {
     Ok((info, fault.or(expiry_warning.map(|text| text + "; issue a new one by zkctl tls renew"))))
 }
 
-/// Connects, sends `word`, and returns the certificate of the server.
+/// Connects with TLS, sends `word`, and returns the server's certificate.
 pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<Info> {
     let handshake = || {
         let session = Client::new(settings).and_then(|client| client.open(host));
@@ -79,7 +79,8 @@ pub fn dial(settings: &Settings, host: &str, port: u16, word: &[u8]) -> Result<I
         if !session.shake_hands(&mut stream)? {
             return Err(ErrorKind::TimedOut.into());
         }
-        // With TLS 1.3 a server refuses our certificate only now. Its alert can be read even if the write fails.
+        // With TLS 1.3, the server rejects a client certificate only after the handshake. Its alert
+        // can still be read if this write fails.
         let _ = session.write(&mut stream, word);
         let read_timeout = if word.is_empty() { ALERT_TIMEOUT } else { REPLY_TIMEOUT };
         stream.set_read_timeout(Some(read_timeout))?;

@@ -1,4 +1,4 @@
-//! Certificates in a store that Java accepts and zk-agent refuses. The check of zk-secure decides.
+//! Finds certificates that Java accepts but zk-agent rejects, using zk-secure's chain validation.
 
 use zk_secure::certificate::{self, Info, printable};
 use zk_secure::store::Loaded;
@@ -7,12 +7,13 @@ use zk_secure::trust::{Kind, Role, Trust};
 
 use super::authority::now_s;
 
-/// The certificates of a trust store whose holders would be refused, each with cause and remedy.
+/// Returns an explanation for each certificate in a trust store whose holder would be rejected.
 pub fn of_trusted(store: &Loaded<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
     let trust = trust(&store.value);
     let refused = store.value.iter().filter_map(|der| {
         let fault = trust.check(der.as_ref(), &[], Role::Client, now_s()).err()?;
-        // The dates of a trusted issuer do not count, but a self-signed one may be a client's own.
+        // The validity period of a trusted issuer is ignored, but a self-signed certificate may
+        // also be presented by a client.
         let is_intermediate =
             |parsed: Info| parsed.is_authority && parsed.issuer_der != parsed.subject_der;
         let is_harmless =
@@ -25,8 +26,10 @@ pub fn of_trusted(store: &Loaded<Vec<impl AsRef<[u8]>>>) -> Vec<String> {
         .collect()
 }
 
-/// Why a side that trusts these issuers would refuse a chain. With `whoever` the chain's last issuer is
-/// trusted too. Its dates and usages are left to the caller: Java refuses for them as well.
+/// Returns the reason why a peer with the trust store in `settings` would reject its chain.
+///
+/// With `trust_chain_top`, the last issuer in the chain is trusted too. Validity periods and key
+/// usage are left to the caller, because Java also enforces those.
 pub fn of_chain(settings: &Settings, trust_chain_top: bool) -> Option<String> {
     let (leaf, intermediates) = settings.chain.split_first()?;
     let mut issuers: Vec<_> = settings.trusted.iter().collect();
@@ -37,7 +40,7 @@ pub fn of_chain(settings: &Settings, trust_chain_top: bool) -> Option<String> {
     let is_issuer =
         |der| certificate::read(der).is_ok_and(|parsed| parsed.subject_der == info.issuer_der);
 
-    // The check does not look at the signature of a certificate that it trusts.
+    // Chain validation skips the signature of a trusted certificate, so check it separately.
     if trust_chain_top
         && let Some(Info { subject, problem: Some(problem), .. }) = chain_top(settings)
     {
@@ -50,14 +53,14 @@ pub fn of_chain(settings: &Settings, trust_chain_top: bool) -> Option<String> {
     (fault.kind == Kind::Untrusted).then(|| fault.to_string())
 }
 
-/// Whether a chain is refused as a client's only for its usages.
+/// Returns whether key usage is the only reason why the chain cannot authenticate a client.
 pub fn is_not_for_clients(settings: &Settings) -> bool {
     let Some((leaf, intermediates)) = settings.chain.split_first() else { return false };
     let checked = trust(&settings.trusted).check(leaf, intermediates, Role::Client, now_s());
     checked.is_err_and(|fault| fault.kind == Kind::Usage)
 }
 
-/// The last certificate of a chain, unless it is a root or in the trust store.
+/// Returns the last certificate in the chain, unless it is a root or is in the trust store.
 fn chain_top(settings: &Settings) -> Option<Info> {
     let top = settings.chain.last().filter(|top| !settings.trusted.contains(top))?;
     certificate::read(top).ok().filter(|parsed| parsed.issuer_der != parsed.subject_der)
@@ -66,7 +69,7 @@ fn chain_top(settings: &Settings) -> Option<Info> {
 fn trust(certificates: &[impl AsRef<[u8]>]) -> Trust {
     let mut trust = Trust::default();
     for der in certificates {
-        // The reader of the store has named what cannot be added.
+        // Certificates that cannot be added were already reported when the store was read.
         let _ = trust.add(der.as_ref());
     }
     trust

@@ -1,7 +1,8 @@
-//! Runs commands on a server's host: by `ssh`, by the command of `--ssh`, or locally.
+//! Runs commands on a server's host, either locally or through `ssh` or the `--ssh` command.
 //!
-//! A command is a script for `sh`, with its input. Nothing is installed or left running on the
-//! host. Scripts contain no backslash, because login shells treat it differently inside quotes.
+//! Each command is an `sh` script with data for its standard input. Nothing is installed or left
+//! running on the host. Scripts must not contain backslashes, because login shells differ in how
+//! they treat them inside quotes.
 
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
@@ -10,9 +11,9 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
 use crate::base::quoting::sh_quoted;
 
-/// Longest answer of a script, in bytes: a file with settings.
+/// The maximum size of a script's output, which must be able to hold a configuration file.
 const OUTPUT_BYTES_MAX: u64 = 4 << 20;
-/// Bytes of standard error that are kept.
+/// The maximum number of bytes kept from a script's standard error.
 const ERROR_BYTES_MAX: u64 = 4 << 10;
 /// The first line that each script prints. Earlier output, such as a greeting, is from the login
 /// shell.
@@ -20,21 +21,23 @@ const OUTPUT_MARKER: &str = "zkctl-script-begins";
 /// The exit code of ssh when it cannot connect or log in.
 const SSH_FAILED: i32 = 255;
 
-/// A host.
+/// A host on which zkctl can run scripts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remote {
-    /// Its name or address, as the configuration of the ensemble has it.
+    /// The host name or address, as it appears in the membership.
     pub name: String,
-    /// The command that is called with the name and a script; `None` for this host.
+    /// The remote shell, which is called with the host name and a script. `None` runs scripts
+    /// locally.
     transport: Option<String>,
     sudo: bool,
 }
 
 impl Remote {
-    /// A host by its name; `transport` instead of `ssh`, for this host too.
+    /// Prepares to run scripts on `name`. A custom `transport` replaces `ssh`, and is used even for
+    /// the local host.
     pub fn new(name: &str, transport: Option<&str>, sudo: bool) -> Result<Remote> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
-        // A host's name from the ensemble's configuration must not be taken by ssh for an option.
+        // The name comes from the ensemble, so make sure that ssh cannot interpret it as an option.
         if name.is_empty() || name.starts_with('-') || !name.chars().all(is_allowed) {
             let message = format!("{name:?} is not a valid host name; correct its server line");
             return Err(Failure::new(exit::FAILED, message));
@@ -71,7 +74,7 @@ impl Remote {
         let stderr = child.stderr.take().expect("it is piped");
         let (out, error) = std::thread::scope(|scope| {
             let error = scope.spawn(|| read_limited(stderr, ERROR_BYTES_MAX));
-            // A script that fails may not read it all; its exit code is what counts.
+            // A failing script may not read all of its input. Its exit code reports the failure.
             scope.spawn(move || {
                 let _ = stdin.write_all(input);
             });
@@ -106,7 +109,7 @@ impl Remote {
 /// Returns the first `bytes_max` bytes. The rest is discarded, so that the writer does not block.
 fn read_limited(mut reader: impl Read, bytes_max: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
-    // The exit code shows a failure.
+    // Read errors are ignored, because the script's exit code reports any failure.
     let _ = reader.by_ref().take(bytes_max).read_to_end(&mut bytes);
     let _ = std::io::copy(&mut reader, &mut std::io::sink());
     bytes

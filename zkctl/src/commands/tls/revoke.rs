@@ -1,4 +1,4 @@
-//! `tls revoke`: adds certificates to the CA's revocation list.
+//! Implements `tls revoke`, which adds certificates to the CA's revocation list.
 //!
 //! The command writes one file, once, so a failed or interrupted run revokes all or nothing.
 
@@ -36,7 +36,8 @@ pub fn run(ctx: &mut Context<'_>, args: &RevokeArgs) -> Result<()> {
     Ok(())
 }
 
-/// Returns every known serial number of a name, or else that of the certificate in a file.
+/// Returns all serial numbers issued to the name `target`. If there are none, treats `target` as
+/// the path of a certificate.
 fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<CertificateSerial>> {
     let dir = authority.dir();
     let recorded = serials::issued_to(dir, target);
@@ -60,7 +61,7 @@ fn find_serials(authority: &Authority, target: &str) -> Result<BTreeSet<Certific
     Ok(serial_numbers)
 }
 
-/// Finds a name's certificates in the CA's directory, whatever their files are called.
+/// Finds the certificates with a given common name in the CA's directory, regardless of file name.
 fn serials_with_common_name(authority: &Authority, name: &str) -> Result<Vec<CertificateSerial>> {
     let dir = authority.dir();
     let subject = format!("CN={name}");

@@ -33,7 +33,7 @@ impl fmt::Display for CertificateSerial {
     }
 }
 
-/// The path of the record in a CA's directory.
+/// Returns the path of the record in a CA's directory.
 pub fn path(dir: &Path) -> PathBuf {
     dir.join("issued.txt")
 }
@@ -51,7 +51,7 @@ pub fn record(dir: &Path, name: &str, certificate: &Info) -> io::Result<()> {
     write_file(&path(dir), updated.as_bytes(), FileAccess::Mode(0o644), IfExists::Replace)
 }
 
-/// Returns the recorded serial numbers of a name. Fails if any line is damaged.
+/// Returns the serial numbers that were issued to `name`. Fails if any line is damaged.
 pub fn issued_to(dir: &Path, name: &str) -> io::Result<Vec<CertificateSerial>> {
     let mut serials = Vec::new();
     for (index, line) in read(dir)?.lines().enumerate() {

@@ -1,68 +1,66 @@
-//! Edits the text of a `zoo.cfg` step by step from plain text to TLS. Pure.
+//! Computes the `zoo.cfg` edits that move a server from plaintext to TLS. Performs no I/O.
 //!
-//! TLS between servers takes four steps of settings (docs/SECURITY.md, Between servers). All servers get
-//! one step before any gets the next; the TLS port for clients comes with the second step. All state
-//! is in `zoo.cfg`: a comment marks a file that is not yet in effect. Other lines stay unchanged.
+//! Quorum TLS passes through the four states described in `docs/SECURITY.md`, under "Between
+//! servers". The first edit also adds the TLS client port. A marker comment identifies a file that
+//! has not yet taken effect, so no other state is needed. Unrelated lines are left unchanged.
 
 use zk_wire::properties::Document;
 
-/// Is in the file from the change until the restarted server serves.
+/// The comment that marks an edited file until the restarted server is serving.
 const RESTART_MARKER: &str = "# zkctl tls enable: the server has to be restarted for this file";
 
 const SSL_QUORUM: &str = "sslQuorum";
 const PORT_UNIFICATION: &str = "portUnification";
 const SECURE_PORT: &str = "secureClientPort";
 
-/// How a server speaks with the others.
+/// The extent to which a server uses TLS with the other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// In plain text.
+    /// The server uses only plaintext.
     Plain = 1,
-    /// It also accepts TLS.
+    /// The server connects in plaintext, but also accepts TLS.
     TakesBoth = 2,
-    /// It connects with TLS and accepts both.
+    /// The server connects with TLS, but also accepts plaintext.
     Dials = 3,
-    /// Only with TLS.
+    /// The server uses only TLS.
     Only = 4,
 }
 
 impl Step {
-    /// Those that an ensemble goes through.
+    /// The steps that take an ensemble from plaintext to TLS, in order.
     pub const STEPS: [Step; 3] = [Step::TakesBoth, Step::Dials, Step::Only];
 }
 
 /// The TLS settings for a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// The port for clients with TLS.
+    /// The TLS client port.
     pub port: u16,
-    /// The path of its certificate and key, on its host.
+    /// The path of the certificate and key on the server's host.
     pub own: String,
-    /// The path of the CA's certificate, on its host.
+    /// The path of the CA certificate on the server's host.
     pub ca: String,
 }
 
 /// The TLS state of a `zoo.cfg`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
-    /// How it speaks with other servers.
     pub step: Step,
-    /// Whether clients have a port that takes TLS.
+    /// Whether any client port accepts TLS.
     pub clients: bool,
     /// The port that accepts only TLS.
     pub port: Option<String>,
-    /// Where the certificate for clients is.
+    /// The path of the key store for client connections.
     pub shown: Option<String>,
-    /// Whether the server has to be restarted for this file.
+    /// Whether the server must restart for this file to take effect.
     pub marked: bool,
-    /// Where the certificate for other servers is.
+    /// The path of the key store for connections between servers.
     pub own: Option<String>,
-    /// Where the server keeps its data.
+    /// The server's data directory.
     pub data: Option<String>,
 }
 
 impl State {
-    /// Reads a `zoo.cfg`.
     pub fn of(config: &Document) -> State {
         let step = match (config.is_on(SSL_QUORUM), config.is_on(PORT_UNIFICATION)) {
             (false, false) => Step::Plain,
@@ -83,7 +81,7 @@ impl State {
     }
 }
 
-/// Names the stores of a family where the file names none.
+/// Sets the key store and trust store for a key prefix, unless either is already configured.
 fn configure_stores(config: &mut Document, family: &str, wanted: &Wanted) {
     let names = ["keyStore", "trustStore"].map(|store| format!("{family}{store}.location"));
     if names.iter().all(|name| config.value(name).is_none()) {
@@ -92,8 +90,8 @@ fn configure_stores(config: &mut Document, family: &str, wanted: &Wanted) {
     }
 }
 
-/// The text for a step, with a TLS port for clients; marked if anything changes. `step` is `None` for
-/// a standalone server.
+/// Returns `config` advanced to `step` and with a TLS client port. The restart marker is added if
+/// anything changed. `step` is `None` for a standalone server.
 pub fn towards(config: &Document, step: Option<Step>, wanted: &Wanted) -> Document {
     let before = State::of(config);
     let step = step.unwrap_or(Step::Plain);
@@ -120,14 +118,14 @@ pub fn towards(config: &Document, step: Option<Step>, wanted: &Wanted) -> Docume
     next
 }
 
-/// The text without the mark.
+/// Returns `config` without the restart marker.
 pub fn in_force(config: &Document) -> Document {
     let mut config = config.clone();
     config.remove_comment(RESTART_MARKER);
     config
 }
 
-/// The removed and added entries, for display.
+/// Formats the removed and added entries for display.
 pub fn changes(before: &Document, after: &Document) -> Vec<String> {
     let only_in = |one: &Document, other: &Document, sign: char| -> Vec<String> {
         let unique = one.entries().filter(|entry| !other.entries().any(|known| known == *entry));
@@ -150,7 +148,7 @@ mod tests {
         Wanted { port: 2281, own: "/e/a.pem".to_owned(), ca: "/e/ca.pem".to_owned() }
     }
 
-    /// Goal: the file goes through the steps of the table, one at a time, and keeps every other line.
+    /// Goal: each step is applied exactly once, and unrelated lines are preserved.
     #[test]
     fn a_file_goes_from_row_to_row() {
         let mut config = file(PLAIN);
