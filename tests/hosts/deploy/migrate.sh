@@ -60,7 +60,7 @@ for row in $'maxClientCnxns\t77\tkept' $'dataDir\t/tmp/zookeeper\trenamed\t/var/
     $'-Djute.maxbuffer\t2000000\trenamed' $'-Xmx256m\t-\tignored'; do
     grep -qF -- "$row" "$work/dry" || fail "no row $row in: $(cat "$work/dry")"
 done
-grep -q '/tmp/zookeeper: a reboot or a cleaner may empty it' "$work/remarks" || fail "$(cat "$work/remarks")"
+grep -q '/tmp/zookeeper: a reboot or a cleanup job may empty this directory' "$work/remarks" || fail "$(cat "$work/remarks")"
 on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "a dry run has stopped it"
 
 # --- a step that fails is undone

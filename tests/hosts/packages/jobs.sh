@@ -235,7 +235,7 @@ membership_procedures() {
         on_terminal zk4 'zkctl cluster save-list'
         log_in 'zk4 zk5'
     else
-        on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "no address of this host"'
+        on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "not an address of this host"'
         steps 'Add members'
     fi
     verify 'Add members'
@@ -297,7 +297,7 @@ lost_quorum_procedures() {
     on zk2 'zkctl --timeout 60 create /lost'
     on 'zk2 zk4' 'systemctl stop zk-agent'
     on zk1 'systemctl start zk-agent'
-    on zk1 '! zkctl cluster status > said 2>&1 && grep "1 of 3 members run, and 2 voters are needed$" said'
+    on zk1 '! zkctl cluster status > said 2>&1 && grep "1 of 3 members are running, and 2 voters are needed$" said'
     reinstall zk4
     if is_secured; then
         steps 'Recover with TLS and authentication' 's/tls host/& --replace/'

@@ -191,7 +191,7 @@ fn a_failed_migration_names_the_server_with_the_newest_data() {
     Conn::open(server.address()).create("/before", 0);
     server.kill();
     let (code, said) = migrate(&server, FROM, "true", "false");
-    assert!(code == 1 && said.contains("Apache's server has the newest data"), "{said}");
+    assert!(code == 1 && said.contains("ZooKeeper has the newest data"), "{said}");
     let start = format!(
         "'{}' --config new.cfg > new.log 2>&1 & '{}' -s {} --timeout 60 create /before/since; kill $!; wait; false",
         our_binary().display(),

@@ -145,5 +145,5 @@ fn the_script_in_place_refuses_options_that_zk_agent_does_not_read() {
     // Then it goes on to what stops it here: no server runs.
     let ran = script(&file, "taken");
     let said = String::from_utf8_lossy(&ran.stderr).into_owned();
-    assert!(ran.status.code() == Some(2) && said.contains("doesn't serve"), "{said}");
+    assert!(ran.status.code() == Some(2) && said.contains("is not serving"), "{said}");
 }

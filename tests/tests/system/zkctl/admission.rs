@@ -263,8 +263,8 @@ fn a_listener_whose_process_is_unknown_is_refused() {
     let host = Host::new("");
     let listener = std::net::TcpListener::bind(&host.address).unwrap();
     std::thread::spawn(move || listener.incoming().for_each(drop));
-    says(&host.checked(&[]), 2, &["is not found", "--options-taken"]);
-    says(&host.dry_run(), 10, &["is not found"]);
+    says(&host.checked(&[]), 2, &["was not found", "--options-taken"]);
+    says(&host.dry_run(), 10, &["was not found"]);
     says(&host.checked(&["--options-taken"]), 1, &["the stop command failed"]);
     says(&host.checked(&["--options-taken", "--dry-run"]), 0, &["nothing was changed"]);
 }
@@ -485,7 +485,7 @@ fn a_file_that_was_edited_since_the_start_does_not_open_the_server() {
 #[ignore = "needs Apache ZooKeeper"]
 fn the_way_back_does_not_open_the_server() {
     for (skips, cause) in
-        [("yes", "skipACL=yes instead of no"), ("no", "may write to /, and could not")]
+        [("yes", "skipACL=yes instead of no"), ("no", "client can now write to /")]
     {
         let server = Server::start(Options::new(Kind::Ours));
         let host = Host::of(&server);

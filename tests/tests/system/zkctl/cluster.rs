@@ -156,7 +156,9 @@ fn without_a_quorum(ensemble: &Ensemble) {
     let row = format!("-\t-\t{}\t-\t-\tfalse\t", two.address());
     assert!(ran.exit == 12 && ran.out.starts_with(&row), "{ran:?}");
     assert!(
-        ran.error.contains("there is no quorum: 1 of the 1 servers of -s run, and none serves"),
+        ran.error.contains(
+            "there is no quorum: 1 of the 1 servers given by -s are running, and none is serving"
+        ),
         "{ran:?}"
     );
 }

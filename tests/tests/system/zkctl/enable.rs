@@ -207,7 +207,7 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
     }
     let (ran, restarted) = hosts.enable(&[], |_| Fault::Done);
     assert_eq!((ran.exit, ran.error.lines().count()), (0, 1), "{ran:?}");
-    assert!(ran.error.contains("the plain port for clients is still open"), "{ran:?}");
+    assert!(ran.error.contains("the plaintext client port is still open"), "{ran:?}");
     assert!(restarted.len() > 3 && ran.out.contains("TLS is on."), "{ran:?}");
     for at in 0..3 {
         assert!(!hosts.settings(at).contains(MARK), "{}", hosts.settings(at));
@@ -278,7 +278,7 @@ fn a_server_that_stays_away_stops_it() {
     wait::until("the same server is wanted", || asked.exists());
     std::fs::remove_file(&asked).expect("it is there");
     let ran = finish(away);
-    assert!(ran.exit == 10 && ran.error.contains("does not come back"), "{ran:?}");
+    assert!(ran.exit == 10 && ran.error.contains("did not come back"), "{ran:?}");
     assert_eq!(unchanged(&hosts), 2);
 }
 

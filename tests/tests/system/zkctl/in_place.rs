@@ -63,7 +63,7 @@ fn a_refusal_changes_nothing() {
     member.is_refused("to-apache", &[force, ("START", "")], "START");
     member.is_refused("to-apache", &[force, ("ZKCTL", "./no-zkctl")], "no-zkctl");
     member.is_refused("to-apache", &[force, ("ZK_AGENT", "./no-agent")], "no-agent");
-    member.is_refused("to-apache", &[], "doesn't serve");
+    member.is_refused("to-apache", &[], "is not serving");
     member.configure("dataDir=none\n");
     member.is_refused("to-apache", &[force], "dataDir none");
     member.configure("tickTime=2s\n");

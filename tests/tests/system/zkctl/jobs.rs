@@ -19,7 +19,7 @@ fn one_host_brings_its_data_and_all_start_over() {
     hosts.job(3, "init @1 @2 @3 --id 3", 0);
     has(hosts.job(2, "init @1 @2 @3 --id 2", 0), "with its 1 znodes");
     has(hosts.job(1, "init @1 @2 @3 --id 1", 10), "only one host can bring data");
-    has(hosts.job(1, "init @1 @2 @3 --id 1 --set-aside", 0), "is set aside in");
+    has(hosts.job(1, "init @1 @2 @3 --id 1 --set-aside", 0), "was set aside in");
     for n in 1..=3 {
         assert_eq!(hosts.znodes(n), "precious");
         has(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0), "nothing was changed");
@@ -37,7 +37,7 @@ fn a_mistyped_list_is_corrected_by_the_same_command() {
     hosts.job(1, "init @1 @2 @4 --id 1", 0);
     hosts.job(3, "init @1 @3 @2 --id 2", 0);
     let said = hosts.job(1, "init @1 @2 @3 --id 1", 0);
-    has(said, "127.0.0.3 runs with another list");
+    has(said, "127.0.0.3 is running with a different membership");
     for n in [3, 2] {
         hosts.job(n, &format!("init @1 @2 @3 --id {n}"), 0);
     }
@@ -54,7 +54,10 @@ fn members_join_lead_and_leave() {
     let join = "join --servers @1:$PORT --host @4";
     has(hosts.job(4, join, 10), "1 znodes of its own");
     for _ in 0..2 {
-        has(hosts.job(4, &format!("{join} --set-aside"), 0), "server 4 serves as one of 4 voters");
+        has(
+            hosts.job(4, &format!("{join} --set-aside"), 0),
+            "server 4 is serving as one of 4 voters",
+        );
     }
     assert_eq!(hosts.znodes(4), "kept");
     hosts.ends(2, "zkctl cluster move-leader 4", 0);
@@ -63,17 +66,17 @@ fn members_join_lead_and_leave() {
     has(hosts.ends(2, "zkctl -s @1:$PORT cluster remove 4", 0), "may still serve clients");
     hosts.until(1, "zkctl cluster status", 0);
     hosts.has_voters(1, &[1, 2, 3]);
-    hosts.until(4, "zkctl cluster save-list --conf zoo.cfg 2>&1 | grep 'not in the list'", 0);
-    has(hosts.job(4, join, 0), "server 4 serves");
+    hosts.until(4, "zkctl cluster save-list --conf zoo.cfg 2>&1 | grep 'not in the active'", 0);
+    has(hosts.job(4, join, 0), "server 4 is serving");
     hosts.until(1, "zkctl cluster status", 0);
 
     let replace = "replace 3 --servers @1:$PORT --host @5";
     for role in ["", "--observer"] {
-        has(hosts.job(5, &format!("{replace} {role}"), 10), "server 3 serves");
+        has(hosts.job(5, &format!("{replace} {role}"), 10), "server 3 is still serving");
     }
     hosts.stop(3);
     hosts.until(1, "zkctl sync /", 0);
-    has(hosts.job(2, "replace 3 --servers @1:$PORT --host @2", 4), "server 2 already");
+    has(hosts.job(2, "replace 3 --servers @1:$PORT --host @2", 4), "already server 2");
     (0..2).for_each(|_| drop(hosts.job(5, replace, 0)));
     hosts.has_voters(2, &[1, 2, 4, 5]);
     assert_eq!(hosts.znodes(5), "kept");
@@ -109,13 +112,13 @@ fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
     let hosts = Hosts::installed(4);
     hosts.init();
     hosts.ends(1, "zkctl create /a", 0);
-    has(hosts.job(2, "replace", 0), "is set aside in");
+    has(hosts.job(2, "replace", 0), "was set aside in");
     assert_eq!(hosts.znodes(2), "a");
     hosts.stop(1);
     hosts.until(2, "zkctl sync /", 0);
     hosts.ends(2, "zkctl create /b", 0);
-    has(hosts.job(2, "replace", 10), "the others are no quorum");
-    has(hosts.job(1, "recover --yes", 10), "serves, so there is a quorum");
+    has(hosts.job(2, "replace", 10), "the other members have no quorum");
+    has(hosts.job(1, "recover --yes", 10), "is serving, so there is a quorum");
     hosts.stop(2);
     hosts.until(3, "zkctl health", 12);
     let probe = hosts.ends(3, "zkctl health --admin ./admin.sock 2>&1 | head -n 1", 0);
@@ -130,7 +133,7 @@ fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
     hosts.start(1);
     has(hosts.job(4, "init @3 @4 @2 --id 2", 10), "127.0.0.3 was recovered with other hosts");
     hosts.job(4, "init @3 @4 @1 --id 2", 0);
-    has(hosts.job(1, "init @3 @4 @1 --id 3", 0), "is set aside in");
+    has(hosts.job(1, "init @3 @4 @1 --id 3", 0), "was set aside in");
     [1, 3, 4].into_iter().for_each(|n| assert_eq!(hosts.znodes(n), "a b"));
     hosts.job(3, &format!("{recover} --yes"), 10);
 }
@@ -145,7 +148,7 @@ fn an_election_without_writes_is_no_newer_data() {
     }
     (1..=2).for_each(|n| hosts.stop(n));
     hosts.until(3, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
-    has(hosts.job(1, "recover --yes", 0), "the files as they were before are kept in");
+    has(hosts.job(1, "recover --yes", 0), "the previous files are kept in");
     assert_eq!(hosts.znodes(1), "a");
 }
 
@@ -166,7 +169,10 @@ fn a_backup_is_restored_into_a_server_and_into_an_ensemble() {
     (2..=3).for_each(|n| hosts.start(n));
     assert_eq!(hosts.znodes(2), "later saved");
     hosts.until(1, "zkctl cluster status 2>&1 | grep 'just restored or recovered'", 0);
-    has(hosts.job(2, "init @1 @2 @3 --id 2", 4), "its data may be newer (it serves in a quorum");
+    has(
+        hosts.job(2, "init @1 @2 @3 --id 2", 4),
+        "host's data may be newer (it is serving in a quorum",
+    );
     (1..=3).for_each(|n| drop(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0)));
     (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
 }
@@ -179,7 +185,7 @@ fn a_host_that_was_recovered_alone_gets_no_rival() {
     (2..=3).for_each(|n| hosts.stop(n));
     let recover = "recover --from ../backup --yes";
     hosts.job(1, recover, 0);
-    has(hosts.job(2, recover, 10), "127.0.0.1 serves alone");
+    has(hosts.job(2, recover, 10), "127.0.0.1 is running standalone");
     has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "run this command there first");
     hosts.init();
     (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
@@ -200,7 +206,7 @@ fn a_recovery_below_the_epoch_of_stopped_members_is_not_passed_over() {
     hosts.job(1, "recover @1 @2 @3 --id 1 --from ../backup --yes", 0);
     has(hosts.job(2, "init @1 @2 @3 --id 2", 4), "--epoch 600");
     for n in 2..=3 {
-        has(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0), "is set aside in");
+        has(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0), "was set aside in");
     }
     (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "saved"));
 }
@@ -217,7 +223,7 @@ fn a_recovery_asks_the_members_that_the_file_lacks() {
     hosts.has_voters(1, &[1, 4, 5]);
     hosts.stop(1);
     hosts.until(4, "zkctl sync /", 0);
-    has(hosts.job(1, "recover --yes", 10), "127.0.0.4 serves, so there is a quorum");
+    has(hosts.job(1, "recover --yes", 10), "127.0.0.4 is serving, so there is a quorum");
 }
 
 #[test]
@@ -333,7 +339,7 @@ fn root_needs_no_certificate_and_no_login() {
     hosts.stop(2);
     hosts.until(1, "zkctl safe-to-stop | grep '2 is not in sync'", 0);
     hosts.ends(1, "zkctl safe-to-stop", 10);
-    has(hosts.job(2, "recover --yes", 10), "serves, so there is a quorum");
+    has(hosts.job(2, "recover --yes", 10), "is serving, so there is a quorum");
     hosts.job(2, "replace", 0);
     hosts.ends(2, &format!("zkctl {alice} stat /kept && zkctl cluster remove 4"), 0);
     hosts.has_voters(4, &[1, 2, 3]);

@@ -86,12 +86,14 @@ pub fn check_against(local: &Local<'_>, others: &[Other]) -> Result<Vec<String>>
                 return Err(missing_protection(local, "a login"));
             }
             Some(_) => "requires a login",
-            None if *is_silent && local.is_plain() => "does not answer at the plain client port",
+            None if *is_silent && local.is_plain() => {
+                "does not answer on the plaintext client port"
+            }
             None => continue,
         };
         warnings.push(format!(
-            "{host} {reason}; this host may let in clients that it refuses, so keep the settings \
-             alike"
+            "{host} {reason}, so this host may accept clients that it rejects; use the same \
+             security settings on all members"
         ));
     }
     Ok(warnings)

@@ -238,7 +238,10 @@ impl Ports {
         };
         let line = format!("{};{client}", joined(host, &self.ports));
         Server::parse(&line, &zoo_cfg::RULES).map_err(|fault| {
-            Failure::usage(format!("{}; give hosts without ports", fault.at(&format!("{line:?}"))))
+            Failure::usage(format!(
+                "{}; specify hosts without ports",
+                fault.at(&format!("{line:?}"))
+            ))
         })
     }
 
@@ -253,7 +256,7 @@ impl Ports {
         for (id, host) in (1..).zip(hosts) {
             let server = self.server(host, is_plain)?;
             if list.servers.values().any(|known| *known == server) {
-                return Err(Failure::usage(format!("{host} is named twice")));
+                return Err(Failure::usage(format!("{host} is listed twice")));
             }
             list.servers.insert(id, server);
         }
@@ -265,8 +268,8 @@ impl Ports {
             [] => "none",
             _ => "more than one",
         };
-        let remedy = format!("give --id from 1 to {}", hosts.len());
-        Err(Failure::usage(format!("{matches} of the hosts is this one; {remedy}")))
+        let remedy = format!("specify --id with a value from 1 to {}", hosts.len());
+        Err(Failure::usage(format!("{matches} of the listed hosts matches this host; {remedy}")))
     }
 
     /// Returns the non-default options, for use in a command that runs on another host.

@@ -169,8 +169,8 @@ impl Change {
             && id != other
         {
             let message = format!(
-                "{}: the data belongs to another member, {other} and not {id}; give --id {other}, \
-                 or --set-aside",
+                "{}: the data belongs to another member (server {other}, not {id}); specify --id \
+                 {other} or --set-aside",
                 local.data.join("myid").display()
             );
             return Err(Failure::new(exit::FAILED, message));
@@ -180,7 +180,7 @@ impl Change {
         }
         if self.data != Data::Keep && stop_command(local).is_none() && local.running().is_some() {
             return Err(Failure::usage(
-                "the server runs; stop it, or give --stop as well as --start",
+                "the server is running; stop it, or specify both --stop and --start",
             ));
         }
 
@@ -202,7 +202,7 @@ impl Change {
             0 => self.check_certificate(&output.out),
             _ => Err(Failure::new(
                 exit::FAILED,
-                format!("the server refuses the settings: {reason}"),
+                format!("the server rejects the new configuration: {reason}"),
             )),
         }
     }
@@ -259,7 +259,10 @@ impl Change {
             warn_about_open_port(ctx, &endpoint);
         }
         if let (Some(HostPort { port, .. }), None) = (local.plain_port(), next.plain_port()) {
-            tell(ctx, &format!("port {port} is closed, because the members have no plain port"));
+            tell(
+                ctx,
+                &format!("port {port} is now closed because the members have no plaintext port"),
+            );
         }
         Ok(Some(next))
     }
@@ -267,9 +270,9 @@ impl Change {
     fn change_data(&self, ctx: &Context<'_>, local: &Local<'_>) -> Result<()> {
         let (tool, options, summary) = match &self.data {
             Data::Keep => return Ok(()),
-            Data::SetAside => ("set-aside", &[][..], "the old data is set aside"),
+            Data::SetAside => ("set-aside", &[][..], "the old data was set aside"),
             Data::Recover(options) => {
-                ("recover", &options[..], "recovered; the files as they were before are kept")
+                ("recover", &options[..], "the data was recovered; the previous files are kept")
             }
         };
         if let Some(command) = stop_command(local) {
@@ -313,8 +316,10 @@ fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
         match stdout_of("journalctl", &args).unwrap_or_default().trim() {
             "" => failure,
             reason => {
-                let message =
-                    format!("the server does not start: {reason}. The same command continues");
+                let message = format!(
+                    "the server failed to start: {reason}. Fix this, then run the same command \
+                     again"
+                );
                 Failure::new(exit::FAILED, message)
             }
         }
@@ -322,7 +327,7 @@ fn start(ctx: &Context<'_>, command: &str) -> Result<()> {
     if stdout_of("systemctl", &["is-enabled", "zk-agent"])
         .is_ok_and(|output| output.trim() == "disabled")
     {
-        tell(ctx, "the service would not start at boot; run: systemctl enable zk-agent");
+        tell(ctx, "the service will not start at boot; run: systemctl enable zk-agent");
     }
     Ok(())
 }
@@ -340,8 +345,8 @@ fn warn_about_open_port(ctx: &Context<'_>, HostPort { host, port }: &HostPort) {
         ("the members' network", "")
     };
     let text = format!(
-        "port {port} is open to {networks}, and any client that is let in can change znodes with \
-         the default ACL; restrict it with {listen_hint}a firewall, or logins"
+        "port {port} is open to {networks}, and any client that connects can change znodes that \
+         have the default ACL; restrict access with {listen_hint}a firewall or authentication"
     );
     tell(ctx, &text);
 }

@@ -18,7 +18,9 @@ use crate::session::context::Context;
 /// Sets this member's data aside, so that it fetches a fresh copy from the leader.
 pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     if args.id.is_some() || args.host.is_some() || args.observer {
-        return Err(Failure::usage("--id, --host and --observer need the id of a dead member"));
+        return Err(Failure::usage(
+            "--id, --host and --observer require the ID of a failed member",
+        ));
     }
     let local = Local::read(ctx, &args.local)?;
     let list = match local.in_force() {
@@ -31,15 +33,15 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
         own => own,
     };
     let (Some(list), Some(id)) = (list, local.id) else {
-        let message = "by its settings this host is no member; to add it run zkctl -s MEMBER \
-                       cluster join, to take a dead member's place give its id and -s, and to \
-                       restore a backup see zkctl cluster recover";
+        let message = "this host is not configured as a member; to add it, run zkctl -s MEMBER \
+                       cluster join. To replace a failed member, specify its ID and -s. To \
+                       restore a backup, see zkctl cluster recover";
         return Err(Failure::new(exit::NO, message));
     };
     if !list.servers.contains_key(&id) && local.checks_names() {
         let message = format!(
-            "server {id} was removed, and the members accept only hosts of their list; to return, \
-             run zkctl -s MEMBER cluster join --set-aside"
+            "server {id} was removed, and the ensemble accepts only hosts in its membership; to \
+             rejoin, run zkctl -s MEMBER cluster join --set-aside"
         );
         return Err(Failure::new(exit::NO, message));
     }
@@ -56,9 +58,9 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
             .iter()
             .filter_map(|member| Some(format!("; {} {}", member.id, member.status.fault()?)));
         let message = format!(
-            "the others are no quorum that serves, so this host's data may be needed{}. Start \
-             them, check the network, or name one with -s. If they are lost, see zkctl cluster \
-             recover",
+            "the other members have no quorum, so this host's data may be needed{}. Start them, \
+             check the network, or specify one with -s. If they are permanently lost, see zkctl \
+             cluster recover",
             faults.collect::<String>()
         );
         return Err(Failure::new(exit::NO, message));
@@ -68,7 +70,7 @@ pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
     change.check(&local)?;
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     local.must_serve(ctx)?;
-    tell(ctx, &format!("server {id} has the leader's data, and serves"));
+    tell(ctx, &format!("server {id} has copied the leader's data and is serving"));
     Ok(())
 }
 
@@ -79,13 +81,16 @@ pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
     let change = Change::standalone(&local, Some(LOOPBACK), Data::SetAside);
     change.check(&local)?;
 
-    remark(&format!("the server starts empty; its data in {} is set aside", local.data.display()));
+    remark(&format!(
+        "the server will start empty, and its data in {} will be set aside",
+        local.data.display()
+    ));
     if let (Some(list), Some(id)) = (local.in_force(), local.id)
         && list.servers.contains_key(&id)
     {
         remark(&format!(
-            "it is server {id} of an ensemble, which may lose its quorum; if that is to go on \
-             and still lists it, first run zkctl cluster remove {id}"
+            "this host is server {id} of an ensemble, which may lose its quorum; if that ensemble \
+             is still in use and includes this server, run zkctl cluster remove {id} first"
         ));
     }
     confirm(args.yes || args.local.dry_run)?;

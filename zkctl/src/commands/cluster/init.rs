@@ -69,8 +69,8 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
                 local.wait(Duration::ZERO)?;
             }
             let text = format!(
-                "server {id} runs and has this list already; nothing was changed. Other edits of \
-                 its settings need a reload or a restart"
+                "server {id} is already running with this membership; nothing was changed. To \
+                 apply other configuration changes, reload or restart it"
             );
             tell(ctx, &text);
             return Ok(());
@@ -91,7 +91,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
         } else {
             "; start the others, then run: zkctl wait --quorum"
         };
-    tell(ctx, &format!("server {id} is started{contribution}{text}"));
+    tell(ctx, &format!("server {id} has started{contribution}{text}"));
     Ok(())
 }
 
@@ -104,8 +104,8 @@ fn compare_memberships(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> 
     let refuse = |message: String| Err(Failure::new(exit::NO, message));
     if let Some(Other { host, .. }) = others.iter().find(|other| other.serves_alone()) {
         return refuse(format!(
-            "{host} serves alone, with data from a recovery or an ensemble; run this command there \
-             first, or give up that data with zkctl cluster reset"
+            "{host} is running standalone with data from a recovery or an ensemble; run this \
+             command there first, or discard that data with zkctl cluster reset"
         ));
     }
 
@@ -119,8 +119,8 @@ fn compare_memberships(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> 
         let Some(&MemberStatus { last_txn, .. }) = other.found().filter(differs) else { continue };
         if is_just_recovered(last_txn) && !serves && Some(last_txn) == newest {
             return refuse(format!(
-                "{host} was recovered with other hosts; name the same ones here, or repeat zkctl \
-                 cluster recover there with these"
+                "{host} was recovered with other hosts; specify the same hosts here, or run zkctl \
+                 cluster recover there again with these hosts"
             ));
         }
         let remedy = if *serves {
@@ -128,7 +128,7 @@ fn compare_memberships(ctx: &Context<'_>, list: &Ensemble, others: &[Other]) -> 
         } else {
             "specify the same hosts in the same order everywhere"
         };
-        tell(ctx, &format!("{host} runs with another list; {remedy}"));
+        tell(ctx, &format!("{host} is running with a different membership; {remedy}"));
     }
     Ok(())
 }
@@ -153,10 +153,10 @@ fn standalone_data_action(args: &Init, id: i64, stored: &Stored, others: &[Other
     }
 
     let conflict = |other: &Other| match &other.info {
-        Some(info) if info.znodes > 0 => Some(format!("has {} too", info.znodes)),
-        _ if other.serves => Some("serves in an ensemble already".to_owned()),
-        Some(info) if info.zxid.epoch() > 0 => Some("has the data of an ensemble".to_owned()),
-        None if id != 1 => Some("runs and does not report whether it has some".to_owned()),
+        Some(info) if info.znodes > 0 => Some(format!("has {} of its own", info.znodes)),
+        _ if other.serves => Some("is already serving in an ensemble".to_owned()),
+        Some(info) if info.zxid.epoch() > 0 => Some("has data from an ensemble".to_owned()),
+        None if id != 1 => Some("is running but does not report whether it has any".to_owned()),
         _ => None,
     };
     let Some((other, reason)) = others.iter().find_map(|other| Some((other, conflict(other)?)))
@@ -166,8 +166,8 @@ fn standalone_data_action(args: &Init, id: i64, stored: &Stored, others: &[Other
     // Never suggest resetting an ensemble member or a recovered server.
     let is_new = !other.serves && other.info.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
     let message = format!(
-        "this host has {} znodes, and {} {reason}; only one host can bring data. Save these with \
-         zkctl export and add --set-aside{}",
+        "this host has {} znodes, and {} {reason}; only one host can bring data. Save this host's \
+         znodes with zkctl export and add --set-aside{}",
         stored.znodes,
         other.host,
         if is_new { ", or run zkctl cluster reset there" } else { "" }
@@ -201,16 +201,16 @@ fn member_data_action(
             && local.running().is_some_and(|state| state.trouble.is_some())
     };
 
-    let state = if serves { "it serves in a quorum; " } else { "" };
+    let state = if serves { "it is serving in a quorum; " } else { "" };
     let newest = format!("{state}newest write: {}", date(stored.time_ms));
     let successor = if is_recovered { None } else { successor(stored, serves, others) };
     if !args.set_aside
         && let Some(Other { host, .. }) = successor
     {
         let message = format!(
-            "{host} has the data of another ensemble, and this host's may be newer ({newest}); to \
-             give that up, add --set-aside and restart the clients. After a recovery there you \
-             can instead repeat it with --epoch {}",
+            "{host} has data from another ensemble, and this host's data may be newer ({newest}); \
+             to discard it, add --set-aside and restart the clients. If you ran a recovery on \
+             that host, you can instead repeat it with --epoch {}",
             stored.epoch + EPOCH_LEAP
         );
         return Err(Failure::new(exit::EXISTS, message));

@@ -109,14 +109,17 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
     }
     local.must_serve(ctx)?;
 
-    let role = if joining.server.observer { "an observer beside" } else { "one of" };
+    let role = if joining.server.observer { "an observer alongside" } else { "one of" };
     let instead =
         joining.dead.map(|dead| format!(", in place of server {dead}")).unwrap_or_default();
     tell(
         ctx,
-        &format!("server {id} serves as {role} {} voters{instead}", new_list.voters().count()),
+        &format!("server {id} is serving as {role} {} voters{instead}", new_list.voters().count()),
     );
-    tell(ctx, "only the list was taken from the members: keep the other settings alike on all");
+    tell(
+        ctx,
+        "only the membership was copied; make sure that the other settings match on all members",
+    );
     if new_list != list && !local.settings.is_on(RECONFIG) {
         tell(ctx, super::save::ADVICE);
     }
@@ -145,7 +148,9 @@ fn active_membership(ctx: &mut Context<'_>) -> Result<Ensemble> {
     // A member may use a wildcard address in its own `server.N` line.
     for address in peer_addresses.filter(|address| is_wildcard(&address.host)) {
         let [only] = &named[..] else {
-            return Err(Failure::usage("a member lists itself as 0.0.0.0; name only one in -s"));
+            return Err(Failure::usage(
+                "a member lists itself as 0.0.0.0; specify only one server with -s",
+            ));
         };
         four_letter::host(only).clone_into(&mut address.host);
     }
@@ -205,11 +210,12 @@ fn plan_member(
 
     let id = match &listed {
         Some((id, _)) if args.id.is_some_and(|given| given != *id) => {
-            let message = format!("this host is server {id} of the list already; leave out --id");
+            let message = format!("this host is already server {id} of the ensemble; omit --id");
             return Err(Failure::new(exit::EXISTS, message));
         }
         Some((id, _)) if serving.contains(id) && local.id != Some(*id) => {
-            let message = format!("server {id} serves at this address; check --host and --ports");
+            let message =
+                format!("server {id} is already serving at this address; check --host and --ports");
             return Err(Failure::new(exit::EXISTS, message));
         }
         Some((id, _)) => *id,
@@ -232,7 +238,10 @@ fn plan_member(
     let dead = dead.filter(|dead| *dead != id && list.servers.contains_key(dead));
     let joining = JoiningMember { id, server, dead };
     joining.within(list).complete(&zoo_cfg::RULES).map_err(|reason| {
-        Failure::new(exit::NO, format!("{reason}; edit the list in the members' files instead"))
+        Failure::new(
+            exit::NO,
+            format!("{reason}; edit the membership in the members' configuration files instead"),
+        )
     })?;
     Ok(joining)
 }
@@ -247,13 +256,15 @@ fn replaces_observer(
     Ok(match dead.map(|dead| (dead, list.servers.get(&dead))) {
         None => false,
         Some((dead, Some(_))) if dead != id && serving.contains(&dead) => {
-            let message = format!("server {dead} serves; stop it, or use cluster join and remove");
+            let message = format!(
+                "server {dead} is still serving; stop it, or use cluster join and cluster remove"
+            );
             return Err(Failure::new(exit::NO, message));
         }
         Some((dead, Some(_))) if dead != id && list.voters().any(|voter| voter == id) => {
             let message = format!(
-                "this host is server {id} already; run this on the new host, or go on with one \
-                 member less: zkctl cluster remove {dead}"
+                "this host is already server {id}; run this command on the new host, or shrink \
+                 the ensemble with: zkctl cluster remove {dead}"
             );
             return Err(Failure::new(exit::EXISTS, message));
         }
@@ -365,7 +376,11 @@ fn request_admission(
     seen: &[Seen],
     joining: &JoiningMember,
 ) -> Result<()> {
-    let first = serving(seen).into_iter().chain(list.voters()).next().expect("a list has a voter");
+    let first = serving(seen)
+        .into_iter()
+        .chain(list.voters())
+        .next()
+        .expect("a membership has at least one voter");
     let mut words = vec![joining.server.addresses[0].host.clone(), format!("--id={}", joining.id)];
     words.extend(args.ports.words());
     let script: Vec<String> = words.iter().map(|word| sh_quoted(word)).collect();
@@ -374,8 +389,9 @@ fn request_admission(
     let result = remote.run(&format!("zkctl cluster admit {}", script.join(" ")), b"");
     result.map(|_| ()).map_err(|failure| {
         let message = format!(
-            "the members accept only hosts of their list, and adding this one failed ({failure}). \
-             Run this on a member, then repeat: zkctl cluster admit {}",
+            "the ensemble accepts only hosts in its membership, and this host could not be added \
+             ({failure}). Run the following command on a member, then try again: zkctl cluster \
+             admit {}",
             words.join(" ")
         );
         Failure::new(exit::NO_AUTH, message)
@@ -398,7 +414,7 @@ fn join_by_socket(ctx: &mut Context<'_>, local: &Local<'_>, joining: &JoiningMem
     // Close the session now, because the change may trigger an election that would prevent it.
     ctx.close()?;
     local.must_serve(ctx)?;
-    let socket = local.socket.as_ref().expect("check_socket has found one");
+    let socket = local.socket.as_ref().expect("check_socket verified that a socket is configured");
     let report = socket.report()?.ok_or_else(|| standalone(ctx))?;
     let list = report.list.ok_or_else(|| standalone(ctx))?;
     let new_list = joining.within(&list);

@@ -267,7 +267,8 @@ impl<'a> Local<'a> {
         let out =
             self.tool("recover", &[options, &["--dry-run".into(), "--json".into()]].concat())?;
         let json = serde_json::from_str(&out).unwrap_or_default();
-        let message = "zk-agent recover has an unknown output; install the version of this zkctl";
+        let message = "cannot parse the output of zk-agent recover; install the same version of \
+                       zk-agent and zkctl";
         Stored::of(&json).ok_or_else(|| Failure::new(exit::FAILED, message))
     }
 
@@ -279,7 +280,7 @@ impl<'a> Local<'a> {
                 Ok(Stored::default())
             }
             stored => stored.map_err(|failure| {
-                failure.within("this host's data cannot be read; to give it up, add --set-aside")
+                failure.within("this host's data cannot be read; to discard it, add --set-aside")
             }),
         }
     }
@@ -291,8 +292,10 @@ fn data_dir(config: &ServerConfig, args: &LocalServer) -> Result<PathBuf> {
             .map_err(|error| host::of_file(&args.data_dir, &error));
     };
     if data.is_relative() && !data.is_dir() {
-        let message =
-            format!("dataDir={} is not in this directory; write its absolute path", data.display());
+        let message = format!(
+            "dataDir={} was not found in the current directory; use an absolute path",
+            data.display()
+        );
         return Err(Failure::new(exit::FAILED, message));
     }
     Ok(data)

@@ -34,7 +34,7 @@ fn socket_report(ctx: &mut Context<'_>) -> Result<Option<(Client, Report)>> {
 fn local_member(ctx: &mut Context<'_>) -> Result<(Client, Report, Ensemble)> {
     let Some((client, report)) = socket_report(ctx)? else {
         let message = demo_server::socket_problem(ctx).unwrap_or_else(|| {
-            format!("no local socket of a server of this version answers; {AS_ROOT}")
+            format!("no server of this version answers on the local admin socket; {AS_ROOT}")
         });
         return Err(Failure::new(exit::NO_AUTH, message));
     };
@@ -79,7 +79,7 @@ pub fn admit(ctx: &mut Context<'_>, args: &Admit) -> Result<()> {
     if (host.as_str(), 0).to_socket_addrs().is_err() {
         tell(
             ctx,
-            &format!("{host} has no address here; to take it out: zkctl cluster remove {id}"),
+            &format!("cannot resolve {host}; to remove it again, run: zkctl cluster remove {id}"),
         );
     }
     tell(ctx, &format!("{host} is listed as server {id}; run zkctl cluster join or replace there"));
@@ -123,8 +123,8 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
         let others = list.voters().count();
         let count = list.voters().filter(|id| serving.contains(id)).count();
         let message = format!(
-            "no quorum would remain: of {others} others only {count} serve; start more of \
-             them. If a quorum is lost for good, see zkctl cluster recover"
+            "no quorum would remain: only {count} of the {others} other voters are serving; start \
+             more of them. If the quorum is permanently lost, see zkctl cluster recover"
         );
         return Err(Failure::new(exit::NO, message));
     }
@@ -146,7 +146,7 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
     ctx.printer.flush()?;
     let host = &removed.addresses[0].host;
     let text = format!(
-        "server {id} is removed. It may still serve clients, without a vote: on {host} run \
+        "server {id} was removed. It no longer votes but may still serve clients; on {host}, run \
          systemctl disable --now zk-agent"
     );
     tell(ctx, &text);
@@ -157,7 +157,12 @@ pub fn remove(ctx: &mut Context<'_>, args: &Remove) -> Result<()> {
         if list.servers.contains_key(&report.id)
             && let Err(failure) = save_list(ctx, &service)
         {
-            tell(ctx, &format!("this host's file has the old list: {failure}"));
+            tell(
+                ctx,
+                &format!(
+                    "cannot update the membership in this host's configuration file: {failure}"
+                ),
+            );
         }
         tell(ctx, ADVICE);
     }
@@ -190,6 +195,6 @@ pub fn move_leader(ctx: &mut Context<'_>, &MoveLeader { id }: &MoveLeader) -> Re
     }
     client.set_leader(id, patience(ctx))?;
     let when = if report.leader == Some(id) { "already" } else { "now" };
-    tell(ctx, &format!("server {id} leads {when}"));
+    tell(ctx, &format!("server {id} is {when} the leader"));
     Ok(())
 }

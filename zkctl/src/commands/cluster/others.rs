@@ -61,11 +61,11 @@ pub fn running(
     for member in &seen {
         let Status::Silent(NoAnswer::UnknownHost(host)) = &member.status else { continue };
         let hint = if is_from_command_line {
-            "; if that is a typing error, repeat the command"
+            "; if the name is misspelled, correct it and run the command again"
         } else {
-            ", and counts as off"
+            ", so it is assumed to be down"
         };
-        tell(ctx, &format!("{host} has no address here{hint}"));
+        tell(ctx, &format!("cannot resolve {host}{hint}"));
     }
 
     let own_address =

@@ -42,7 +42,8 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     let epoch = args.epoch.unwrap_or(peer_epoch_max.max(stored.epoch) + EPOCH_LEAP);
     if epoch <= peer_epoch_max {
         return Err(Failure::usage(format!(
-            "--epoch {epoch}: a member has {peer_epoch_max}; give a higher one"
+            "--epoch {epoch}: a member has already reached epoch {peer_epoch_max}; specify a \
+             higher one"
         )));
     }
 
@@ -61,14 +62,15 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     }
     let Stored { zxid, kept_znodes: znodes, time_ms, .. } = stored;
     remark(&format!(
-        "going on with {znodes} znodes of clients as of zxid {zxid}, {}: later writes are lost, \
-         and so are all sessions",
+        "recovering {znodes} client znodes as of zxid {zxid}, {}: later writes are lost, and so \
+         are all sessions",
         date(time_ms)
     ));
     if local.list.is_some() || new.is_some() {
         remark(
-            "old members that do not answer must be off, and stay off until cluster init has run \
-             there: a quorum of them would serve the old data. Apache's servers must not return",
+            "unreachable old members must stay shut down until you run cluster init on them, \
+             because a quorum of them would serve the old data. Old ZooKeeper servers must never \
+             be restarted",
         );
     }
     if !args.yes && !args.local.dry_run {
@@ -81,7 +83,7 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
     if args.hosts.len() < 2 {
         local.must_serve(ctx)?;
         let next = "for an ensemble, run zkctl cluster init here first, and then on the others";
-        tell(ctx, &format!("the server serves alone, in epoch {epoch} or later; {next}"));
+        tell(ctx, &format!("the server is serving on its own in epoch {epoch} or later; {next}"));
         return Ok(());
     }
     let mut words = [args.hosts.clone(), args.ports.words()].concat();
@@ -89,7 +91,7 @@ pub fn recover(ctx: &mut Context<'_>, args: &Recover) -> Result<()> {
         words.push("--reconfig".to_owned());
     }
     let next = format!("on each other host run: zkctl cluster init {}", words.join(" "));
-    tell(ctx, &format!("the server is started in epoch {epoch}; {next}"));
+    tell(ctx, &format!("the server has started in epoch {epoch}; {next}"));
     Ok(())
 }
 
@@ -114,8 +116,8 @@ fn check_peers(
     let is_backup = args.from.is_some();
     if !is_backup && local.running().is_some_and(|state| state.serves && state.trouble.is_none()) {
         return refuse(
-            "this server serves, so it has a quorum; if the others have only just stopped, repeat \
-             this after syncLimit. For a backup give --from"
+            "this server is serving, so it has a quorum; if the others have only just stopped, \
+             try again after syncLimit has passed. To restore a backup, specify --from"
                 .into(),
         );
     }
@@ -138,24 +140,31 @@ fn check_peers(
             match info {
                 _ if is_alone => {
                     return refuse(format!(
-                        "{host} serves alone, and only one host can be recovered; to go on from \
-                         its data, run zkctl cluster init there and then here. Otherwise {stop}"
+                        "{host} is running standalone, and only one host can be recovered; to use \
+                         its data, run zkctl cluster init there and then here. Otherwise, {stop}"
                     ));
                 }
                 _ if serves => {
                     return refuse(format!(
-                        "{host} serves, so there is a quorum; to give up its data, {stop}"
+                        "{host} is serving, so there is a quorum; to discard its data, {stop}"
                     ));
                 }
-                None => return refuse(format!("{host} runs and does not report its zxid; {stop}")),
+                None => {
+                    return refuse(format!(
+                        "{host} is running but does not report its zxid; {stop}"
+                    ));
+                }
                 Some(info) if is_backup && info.zxid > Zxid::ZERO => {
                     return refuse(format!(
-                        "{host} runs; if the backup was restored there, run zkctl cluster init \
-                         here. Otherwise {stop}"
+                        "{host} is running; if the backup was restored there, run zkctl cluster \
+                         init here. Otherwise, {stop}"
                     ));
                 }
                 Some(info) if info.last_txn > stored.zxid => {
-                    let zxids = format!("zxid {}, and this host {}", info.last_txn, stored.zxid);
+                    let zxids = format!(
+                        "zxid {}, compared with {} on this host",
+                        info.last_txn, stored.zxid
+                    );
                     return refuse(format!(
                         "{host} has newer data: {zxids}; run this command there"
                     ));

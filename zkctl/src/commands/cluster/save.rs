@@ -28,13 +28,14 @@ pub fn save_list(ctx: &mut Context<'_>, SaveList { conf, reload }: &SaveList) ->
             list
         }
         Some(Report { id, list: Some(list), .. }) if !list.servers.contains_key(&id) => {
-            let message =
-                format!("server {id} is not in the list in force; run this on the members");
+            let message = format!(
+                "server {id} is not in the active membership; run this command on the members"
+            );
             return Err(Failure::new(exit::NO, message));
         }
         _ => {
-            let message = "no member that serves answers on this server's socket, or the list is \
-                        changing; see zkctl cluster status, as root";
+            let message = "no serving member answers on the local admin socket, or the \
+                           membership is changing; run zkctl cluster status as root for details";
             return Err(Failure::new(exit::NO, message));
         }
     };
@@ -47,6 +48,6 @@ pub fn save_list(ctx: &mut Context<'_>, SaveList { conf, reload }: &SaveList) ->
     // Reload now. If the server first read this file after the next membership change, it would
     // mistake the contents for an operator's edit.
     shell(reload)?;
-    tell(ctx, &format!("{} has the list in force", conf.display()));
+    tell(ctx, &format!("{} contains the active membership", conf.display()));
     Ok(())
 }

@@ -68,7 +68,7 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
         None if !is_quorum_lost => Some(configuration(ctx)?.ok_or_else(|| standalone(ctx))?),
         None => {
             configured_membership(Path::new(zoo_cfg::PACKAGED), &named).unwrap_or_else(|failure| {
-                eprintln!("zkctl: only the servers of -s are shown: {failure}");
+                eprintln!("zkctl: only the servers given by -s are shown: {failure}");
                 None
             })
         }
@@ -106,8 +106,8 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
         let is_silent = |seen: &Seen| matches!(seen.status, Status::Silent(_));
         if report.is_some() && all.iter().any(is_silent) {
             remark(
-                "members that are not reached from here may still serve: ask on one of them, or \
-                 with -s and --ca if they accept only TLS",
+                "members that are unreachable from here may still be serving; run this command on \
+                 one of them, or use -s and --ca if they accept only TLS",
             );
         }
         let running = all.iter().filter(|seen| !is_silent(seen)).count();
@@ -119,8 +119,10 @@ pub fn status(ctx: &mut Context<'_>) -> Result<()> {
 
 fn describe_missing_quorum(running: usize, all: usize, list: Option<&Ensemble>) -> String {
     match list {
-        None => format!("{running} of the {all} servers of -s run, and none serves"),
-        Some(list) if list.hierarchical => format!("{running} of {all} members run"),
+        None => {
+            format!("{running} of the {all} servers given by -s are running, and none is serving")
+        }
+        Some(list) if list.hierarchical => format!("{running} of {all} members are running"),
         Some(list) => {
             let needed = list.servers.values().filter(|server| !server.observer).count() / 2 + 1;
             let cause = if running < needed {
@@ -129,7 +131,10 @@ fn describe_missing_quorum(running: usize, all: usize, list: Option<&Ensemble>) 
                 "; a member without data votes only after all members have answered, so start the \
                  others, or see zkctl cluster recover"
             };
-            format!("{running} of {all} members run, and {needed} voters are needed{cause}")
+            format!(
+                "{running} of {all} members are running, and {needed} voters are \
+                     needed{cause}"
+            )
         }
     }
 }

@@ -192,13 +192,11 @@ impl Anonymous {
         let all = [
             ("use the server", before.is_served, self.is_served),
             ("write to /", before.writes_root, self.writes_root),
-            ("pass over ACLs", before.skips_acls, self.skips_acls),
+            ("bypass ACLs", before.skips_acls, self.skips_acls),
         ];
         all.into_iter().find_map(|(action, before, now)| match (before?, now?) {
-            (false, true) => {
-                Some(format!("a client without a login may {action}, and could not before"))
-            }
-            (true, false) => Some(format!("a client without a login may no longer {action}")),
+            (false, true) => Some(format!("an unauthenticated client can now {action}")),
+            (true, false) => Some(format!("an unauthenticated client can no longer {action}")),
             _ => None,
         })
     }
@@ -226,7 +224,7 @@ impl Admission {
             Ok(Some(running)) => {
                 self.difference(wanted, running).unwrap_or_else(|failure| Some(failure.what))
             }
-            Ok(None) => Some("its process is not found, so its settings are unknown".to_owned()),
+            Ok(None) => Some("its process was not found, so its settings are unknown".to_owned()),
             Err(failure) => Some(format!("its settings are unknown: {failure}")),
         });
         let probe_difference = || Anonymous::of(&self.target).difference(&self.anonymous);

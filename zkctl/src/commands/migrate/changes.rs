@@ -15,7 +15,7 @@ pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
     let purge_hours = old.get("autopurge.purgeInterval").map(|value| value.parse().unwrap_or(0i64));
     let clients_tls = has("secureClientPort") || has_value("client.portUnification", "true");
     let servers_tls = has_value("sslQuorum", "true") || has_value("portUnification", "true");
-    let versions = "TLS 1.2 is accepted beside 1.3; set it to TLSv1.3 to refuse 1.2";
+    let versions = "TLS 1.2 is accepted as well as 1.3; set it to TLSv1.3 to reject 1.2";
     let ipv4_only =
         "0.0.0.0 no longer accepts IPv6 clients; set it to :: to accept both IPv4 and IPv6";
     let all = [
@@ -24,20 +24,20 @@ pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
         (
             had_admin && !keeps_admin,
             "admin.enableServer",
-            "the admin port 8080 is closed; set it to true, and admin.serverAddress=0.0.0.0 for \
-             other hosts",
+            "the admin port 8080 will be closed; set this key to true to open it, and set \
+             admin.serverAddress=0.0.0.0 for remote access",
         ),
         (
             keeps_admin && !has("admin.serverAddress"),
             "admin.serverAddress",
-            "the admin port moves from all addresses to 127.0.0.1; set it to 0.0.0.0 for other \
-             hosts",
+            "the admin port will listen only on 127.0.0.1; set this key to 0.0.0.0 for remote \
+             access",
         ),
         (
             keeps_admin && !has("admin.openRootAcl"),
             "admin.openRootAcl",
-            "an open ACL on / no longer lets every caller take or restore a snapshot; set it to \
-             allow",
+            "an open ACL on / no longer lets every caller take or restore a snapshot; set \
+             admin.openRootAcl=allow to permit this",
         ),
         (
             purge_hours.is_none(),
@@ -55,8 +55,8 @@ pub fn of(old: &InForce) -> Vec<(&'static str, &'static str)> {
                 && !has("ssl.quorum.members")
                 && !has_value("ssl.quorum.hostnameVerification", "false"),
             "ssl.quorum.members",
-            "a member's certificate must name its host as server.N does; set it to warn to admit \
-             others",
+            "a member's certificate must contain the host name in its server.N line; set \
+             ssl.quorum.members=warn to accept other certificates",
         ),
     ];
     all.into_iter()

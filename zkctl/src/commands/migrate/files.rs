@@ -58,8 +58,8 @@ pub fn check_super_user(plan: &mut Plan, found: &Found) {
     if plan.file.value(KEY).is_some()
         && section.is_some_and(|section| section.option("user_super").is_none())
     {
-        let reason = "Apache's server refuses the user super, whom the JAAS file lacks, and \
-                      zk-agent would admit that user; remove this setting, or add user_super";
+        let reason = "ZooKeeper rejects the user super because it is not in the JAAS file, but \
+                      zk-agent would accept it; remove this setting, or add user_super";
         plan.mark(KEY, Disposition::Unsupported, reason);
     }
 }

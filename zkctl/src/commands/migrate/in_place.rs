@@ -121,7 +121,7 @@ pub fn run(ctx: &Context<'_>, args: &InPlace) -> Result<()> {
             Ok(()) => {
                 format!("{} can be started again: it has the newest data", target.other().name())
             }
-            Err(undo_failure) => format!("and the export could not be undone: {undo_failure}"),
+            Err(undo_failure) => format!("the export could not be reverted: {undo_failure}"),
         };
         failed(format!("migrate: {failure}; {}", warning.unwrap_or_else(revert)))
     })
@@ -213,7 +213,7 @@ fn check_for_zk_agent(args: &InPlace, old: &Source, agent: &Path) -> Result<Want
         let location =
             old.found.scripts.place(name).map(|source| format!("{source}: ")).unwrap_or_default();
         let remedy = match wanted.settings.get(&key) {
-            None => "remove it from the options of zk-agent".to_owned(),
+            None => "remove it from zk-agent's options".to_owned(),
             value => format!("write {} into {config}", line(&key, value)),
         };
         causes.push(format!(
@@ -241,14 +241,11 @@ fn check_for_zookeeper(args: &InPlace, old: &Source) -> Result<Wanted> {
     }
     let mut settings = old.found.in_force(Program::ZkAgent);
     if settings.remove("sasl.users").is_some() && !args.options_taken {
-        let remedy =
-            "write its users into the JAAS file of Apache's server, then add --options-taken";
-        return Err(failed(format!("sasl.users: Apache's server does not read it; {remedy}")));
+        let remedy = "add its users to ZooKeeper's JAAS file, then add --options-taken";
+        return Err(failed(format!("sasl.users: ZooKeeper does not read it; {remedy}")));
     }
     for (key, value) in settings.iter().filter(|(key, _)| apache_passes_over(key)) {
-        eprintln!(
-            "zkctl: Apache's server needs the option -D{key}={value}; it does not read this key"
-        );
+        eprintln!("zkctl: ZooKeeper needs the option -D{key}={value}; it does not read this key");
     }
 
     // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
@@ -285,12 +282,14 @@ fn check_ensemble(
 ) -> Result<()> {
     if let Some(index) = modes.iter().position(Option::is_none) {
         let address = &addresses[index];
-        return Err(failed(format!("{address} doesn't serve; all members must be up")));
+        return Err(failed(format!("{address} is not serving; all members must be up")));
     }
     let is_leader = |mode: &Option<ServerMode>| *mode == Some(ServerMode::Leader);
     let leaders = modes.iter().filter(|mode| is_leader(mode)).count();
     if leaders != 1 {
-        return Err(failed(format!("the members have {leaders} leaders, and need exactly one")));
+        return Err(failed(format!(
+            "the members report {leaders} leaders; there must be exactly one"
+        )));
     }
     if is_leader(&modes[0]) && !leader_last {
         let remedy = "migrate it last, with --leader-last (migrate.sh: LEADER_LAST=1)";
@@ -380,7 +379,7 @@ fn start(ctx: &Context<'_>, args: &InPlace, member: &CheckedMember) -> Result<()
             safe_to_stop::has(state.zxid.unwrap_or_default(), newest)
         })
     })?;
-    say(ctx, &format!("{local_address} serves ({mode})"));
+    say(ctx, &format!("{local_address} is serving ({mode})"));
     Ok(())
 }
 
@@ -446,7 +445,7 @@ mod tests {
         assert_eq!(refusal(["follower", "leader", "observer"], false), None);
         assert_eq!(refusal(["leader", "follower", "follower"], true), None);
         for (modes, leader_last, expected) in [
-            (["follower", "leader", ""], true, "c:1 doesn't serve"),
+            (["follower", "leader", ""], true, "c:1 is not serving"),
             (["follower", "follower", "follower"], true, "0 leaders"),
             (["follower", "leader", "leader"], true, "2 leaders"),
             (["leader", "follower", "follower"], false, "--leader-last"),

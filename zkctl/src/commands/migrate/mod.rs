@@ -66,15 +66,17 @@ fn build_plan(source: &Source, args: &From) -> Result<Plan> {
     let mut plan = source.plan(&agent()?, Some(&destination), waived)?;
     if !source.found.runs && !args.options_taken {
         let actual = plan.wanted().settings;
-        let reason = "Apache's server had it as a Java option, and is stopped now; start it as \
-                      before, or write the key into zoo.cfg, or add --options-taken";
+        let reason = "ZooKeeper had it as a Java option, but is now stopped; start ZooKeeper as \
+                      before, add the key to zoo.cfg, or add --options-taken";
         let lost =
             steps::former_options(&common.to).into_iter().filter(|key| !actual.contains_key(key));
         plan.rows.extend(lost.map(|key| Row::new(&key, "", Disposition::Unknown, reason)));
     }
     match Reader::find(&common.data_dir, common.start.is_none(), &source.data) {
         Some(reader) => files::check(&mut plan, &source.found, &reader)?,
-        None => eprintln!("zkctl: run it as root to see whether zk-agent can read all files"),
+        None => {
+            eprintln!("zkctl: run this command as root to check that zk-agent can read all files")
+        }
     }
     Ok(plan)
 }
@@ -110,7 +112,7 @@ fn check_safe_to_stop(ctx: &Context<'_>, address: &str, common: &Common) -> Resu
         return Ok(());
     }
     let message =
-        format!("migrate: {address} may not be stopped now: {reason}; wait, or add --force");
+        format!("migrate: it is not safe to stop {address} now: {reason}; wait, or add --force");
     Err(Failure::new(exit::NO, message))
 }
 
@@ -138,14 +140,16 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     let before = source.srvr();
     if !ctx.printer.json() {
         match &before {
-            Some(status) => eprintln!("zkctl: {} serves now ({})", source.address, status.mode),
-            None => eprintln!("zkctl: {} does not serve now", source.address),
+            Some(status) => {
+                eprintln!("zkctl: {} is currently serving ({})", source.address, status.mode)
+            }
+            None => eprintln!("zkctl: {} is not currently serving", source.address),
         }
     }
 
     if plan.stops() {
-        let message =
-            "migrate: the table has rows that are unsupported or unreadable; nothing was changed";
+        let message = "migrate: some settings in the table are unsupported or unreadable; nothing \
+                       was changed";
         return Err(Failure::new(exit::NO, message));
     }
     if !common.force
@@ -174,7 +178,7 @@ fn from_zookeeper(ctx: &mut Context<'_>, args: &From) -> Result<()> {
     steps::finish(ctx, &source, common, copied, &admission, before.as_ref())?;
     let destination =
         format!("--to {} --data-dir {}", common.to.display(), common.data_dir.display());
-    steps::say(ctx, &format!("the way back: zkctl migrate back-to-zookeeper {destination}"));
+    steps::say(ctx, &format!("to roll back, run: zkctl migrate back-to-zookeeper {destination}"));
     Ok(())
 }
 
@@ -214,12 +218,12 @@ fn required_for_rollback(zookeeper: &Source, common: &Common) -> Result<Option<W
     };
     if let Some(pairs) = changed.other_admission(Program::Apache, &actual) {
         let message = format!(
-            "Apache's server would admit other clients than zk-agent: its files have {pairs}; \
+            "ZooKeeper would not admit the same clients as zk-agent: its files have {pairs}; \
              correct them, or add --options-taken"
         );
         match common.start {
             None => return Err(unchanged(Failure::new(exit::NO, message))),
-            Some(_) => eprintln!("zkctl: unless --start gives these options, {message}"),
+            Some(_) => eprintln!("zkctl: unless --start sets these options, {message}"),
         }
     }
     // If zk-agent's process cannot be inspected, ZooKeeper's process cannot be inspected either.

@@ -20,7 +20,7 @@ impl Program {
     pub fn name(self) -> &'static str {
         match self {
             Program::ZkAgent => "zk-agent",
-            Program::Apache => "Apache's server",
+            Program::Apache => "ZooKeeper",
         }
     }
 
@@ -95,13 +95,17 @@ impl Both {
     /// serving or has newer files.
     pub fn check_is_behind(&self, target: Program, serving: Option<Program>) -> Result<()> {
         if serving == Some(target) {
-            return Err(Failure::new(exit::NO, format!("{} serves here already", target.name())));
+            return Err(Failure::new(
+                exit::NO,
+                format!("{} is already serving on this host", target.name()),
+            ));
         }
         if !self.is_ahead(target) {
             return Ok(());
         }
         let message = format!(
-            "{} has the newest data already; start it as it is, or move {} away to give that up",
+            "{} already has the newest data; start it without migrating, or move {} away to \
+             discard that data",
             target.name(),
             self.folders(target)[1].display()
         );
@@ -113,14 +117,14 @@ impl Both {
     pub fn warning(&self, target: Program, is_running: bool) -> Option<String> {
         let state = match (self.is_ahead(target), is_running) {
             (true, _) => "has the newest data",
-            (false, true) => "runs, and has the newest data from its first write on",
+            (false, true) => "is running, and will have the newest data after its first write",
             (false, false) => return None,
         };
         let new = target.name();
         let old = target.other().name();
         Some(format!(
-            "{new} {state}: do not start {old} on its old files, migrate back instead, while \
-             {new} runs as it should"
+            "{new} {state}: do not start {old} on its old files; once {new} is running correctly, \
+             migrate back instead"
         ))
     }
 }

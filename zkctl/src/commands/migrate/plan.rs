@@ -26,7 +26,7 @@ const JAVA_SECURITY_PREFIXES: &[&str] = &[
     "com.sun.net.ssl.checkRevocation",
 ];
 
-const JVM_ONLY_REMARK: &str = "a matter of the Java virtual machine";
+const JVM_ONLY_REMARK: &str = "applies only to the Java virtual machine";
 
 /// The prefixes of the logging properties that ZooKeeper's start script sets.
 const LOGGING_PREFIXES: &[&str] =
@@ -150,8 +150,8 @@ impl Plan {
                 (DYNAMIC, _) if found.dynamic.is_none() => {
                     // Without a membership, the server would start standalone and accept writes on
                     // its own.
-                    let reason = "no such file, neither beside zoo.cfg nor in the folder above; \
-                                  write its whole path into zoo.cfg";
+                    let reason = "no such file next to zoo.cfg or in its parent directory; use an \
+                                  absolute path in zoo.cfg";
                     (Disposition::Unsupported, None, reason.to_owned())
                 }
                 (DYNAMIC, Some(Destination { dynamic: Some(path), .. }))
@@ -163,18 +163,19 @@ impl Plan {
                 ("dataLogDir", Some(Destination { data, .. })) => (
                     Disposition::Renamed,
                     None,
-                    format!("{}: logs stand with the snapshots", data.display()),
+                    format!("{}: logs are stored with the snapshots", data.display()),
                 ),
                 _ if apache_passes_over(key) && found.property(key).is_some() => {
-                    (Disposition::Ignored, None, format!("Apache's server reads -D{key} instead"))
+                    (Disposition::Ignored, None, format!("ZooKeeper reads -D{key} instead"))
                 }
                 _ if apache_passes_over(key) && decides(key) && found.runs && !value.is_empty() => {
-                    let reason = "the running server does not read this key, and zk-agent would \
-                                  admit others by it; remove it, and add it after the migration";
+                    let reason = "ZooKeeper ignores this key, but zk-agent would use it to admit \
+                                  different clients; remove it, and add it again after the \
+                                  migration";
                     (Disposition::Unsupported, None, reason.to_owned())
                 }
                 _ if apache_passes_over(key) => {
-                    let message = "it takes effect; Apache's server does not read it from zoo.cfg";
+                    let message = "zk-agent applies this key, but ZooKeeper ignores it in zoo.cfg";
                     (Disposition::Changed, Some(resolved), message.to_owned())
                 }
                 _ if resolved != value => (Disposition::Renamed, Some(resolved.clone()), resolved),
@@ -202,12 +203,13 @@ impl Plan {
                     && value != "false";
             let (disposition, remark) = match (key_of_option(name), found.scripts.doubt(value)) {
                 (None, _) if affects_access => {
-                    let reason = "Java decides by it who is let in, and there is no such key; set \
-                                  what it does in zoo.cfg or krb5.conf, then add --options-taken";
+                    let reason = "Java uses this option for access control, and zk-agent has no \
+                                  equivalent key; configure the same restriction in zoo.cfg or \
+                                  krb5.conf, then add --options-taken";
                     (Disposition::Unknown, reason.to_owned())
                 }
                 (None, _) if name.starts_with("zookeeper.") => {
-                    (Disposition::Ignored, "Apache's server does not read this option".to_owned())
+                    (Disposition::Ignored, "ZooKeeper does not read this option".to_owned())
                 }
                 (None, _) => (Disposition::Ignored, JVM_ONLY_REMARK.to_owned()),
                 (Some(key), _) if is_logging(&key) => {

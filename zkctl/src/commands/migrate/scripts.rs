@@ -146,7 +146,8 @@ impl Scripts {
 
     /// Sets a variable from a systemd unit. Specifiers such as `%d` are recorded as unresolved.
     pub fn set(&mut self, place: &str, name: &str, value: &str) {
-        const SPECIFIER: &str = "systemd replaces it at each start; migrate while the server runs";
+        const SPECIFIER: &str = "systemd expands this specifier at startup; migrate while the \
+                                 server is running";
         let mut parts = value.split('%');
         let mut text = parts.next().unwrap_or_default().to_owned();
         for part in parts {
@@ -173,8 +174,8 @@ impl Scripts {
     /// Options files are reported as unresolved. So are ZooKeeper options in variables that no
     /// known start script reads.
     pub fn options(&mut self) -> Vec<String> {
-        const UNRESOLVED: &str =
-            "its options cannot be told from the files; migrate while the server runs";
+        const UNRESOLVED: &str = "the files do not show which options apply; migrate while the \
+                                  server is running";
         let words = |text: &String| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
         let known = OPTION_VARIABLES.iter().filter_map(|name| self.variables.get(*name));
         let is_file =
@@ -281,8 +282,9 @@ impl Scripts {
 
     /// Expands a variable or a command substitution; `sign` is already consumed.
     fn expanded(&mut self, sign: char, lexer: &mut ScriptLexer<'_>) -> String {
-        const PROGRAM: &str = "a program is run for it at each start; write its output there";
-        const ELSEWHERE: &str = "it is not set in these files; write its value there";
+        const PROGRAM: &str = "the value comes from a command that runs at startup; replace the \
+                               command with its output";
+        const ELSEWHERE: &str = "the variable is not set in these files; replace it with its value";
         let place = format!("{}:{}", lexer.file, lexer.line);
         let (name, default) = match (sign, lexer.left.peek().copied()) {
             ('`', _) => {
@@ -329,8 +331,10 @@ impl Scripts {
         is_conditional: bool,
         depth: &mut usize,
     ) {
-        const CONDITION: &str = "it is set on a condition or in a loop; set it without one";
-        const OTHER_FILE: &str = "it may set options; write them into this file instead";
+        const CONDITION: &str =
+            "the variable is set conditionally or in a loop; set it unconditionally";
+        const OTHER_FILE: &str =
+            "this command may set options; set them directly in this file instead";
         let mut words = words.iter().map(String::as_str).peekable();
         let mut exports = false;
         while let Some(word) = words.peek() {

@@ -103,7 +103,7 @@ fn read_stopped_settings(conf: &Path, file: Document, stop: &str) -> Result<Foun
 /// dynamic configuration file and the server ID.
 fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
     let Some(data) = found.directory("dataDir") else {
-        let message = format!("{} has no dataDir; give the server's zoo.cfg", conf.display());
+        let message = format!("{} has no dataDir; specify the server's zoo.cfg", conf.display());
         return Err(Failure::new(exit::FAILED, message));
     };
     let dynamic = found.file.path(DYNAMIC).and_then(|path| {
@@ -168,13 +168,13 @@ impl Srvr {
         let numbers: Vec<u32> =
             self.release.split('.').map_while(|part| part.parse().ok()).collect();
         let reason = match numbers[..] {
-            [3, 9, 3, ..] => "can lose txns when it catches up (ZOOKEEPER-4925)",
-            [3, ..5, ..] | [3, 5, ..5, ..] => "cannot be in one ensemble with zk-agent",
+            [3, 9, 3, ..] => "can lose transactions when it catches up (ZOOKEEPER-4925)",
+            [3, ..5, ..] | [3, 5, ..5, ..] => "cannot run in an ensemble with zk-agent",
             _ => return Ok(()),
         };
         let message = format!(
-            "{address} runs release {}, which {reason}; upgrade Apache's servers first, or stop \
-             all members and migrate each with --force",
+            "{address} runs release {}, which {reason}; upgrade ZooKeeper first, or stop all \
+             members and migrate each with --force",
             self.release
         );
         Err(Failure::new(exit::NO, message))
@@ -208,15 +208,21 @@ impl Source {
         if let Some(dir) = [&data, &log].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
         {
             let key = if *dir == data { "dataDir" } else { "dataLogDir" };
-            let message =
-                format!("{key} {} is not a directory here; write the whole path", dir.display());
+            let message = format!(
+                "{key} {} is not a directory relative to the current directory; use an absolute \
+                 path",
+                dir.display()
+            );
             return Err(Failure::new(exit::NO, message));
         }
         // In Debian's package, `myid` links to a file in `/etc` that initially contains
         // instructions instead of a number.
         if id.is_none() && found.members().is_some_and(|list| list.servers.len() > 1) {
-            let remedy = "write this server's id (N of server.N) into it";
-            let message = format!("{}: holds no number; {remedy}", data.join("myid").display());
+            let remedy = "write this server's ID (the N in server.N) to it";
+            let message = format!(
+                "{}: the file does not contain a number; {remedy}",
+                data.join("myid").display()
+            );
             return Err(Failure::new(exit::NO, message));
         }
 
@@ -226,7 +232,9 @@ impl Source {
         };
         let remedy = "or write its Java options into zoo.cfg and add --options-taken";
         let unknown = match (&running, process.and_then(|process| process.other_conf(conf))) {
-            (Err(failure), _) => Some(format!("the running server's options: {failure}, {remedy}")),
+            (Err(failure), _) => {
+                Some(format!("cannot read the running server's options: {failure}, {remedy}"))
+            }
             (_, Some(other)) => {
                 let alternative = if search.address.is_some() {
                     ", or name the member with this myid first"
@@ -234,13 +242,13 @@ impl Source {
                     ""
                 };
                 Some(format!(
-                    "the server at {address} runs with {}; give that file{alternative}",
+                    "the server at {address} runs with {}; specify that file{alternative}",
                     other.display()
                 ))
             }
             (Ok(None), _) if connect(&address, ANSWER).is_ok() => Some(format!(
-                "the process at {address} is not found; run this as root on its host or in its \
-                 container, {remedy}"
+                "the process at {address} was not found; run this command as root on its host or \
+                 in its container, {remedy}"
             )),
             _ => None,
         };
@@ -335,8 +343,8 @@ impl Source {
             return Ok(());
         }
         let message = format!(
-            "migrate: {} accepts only TLS; give --ca, --cert and, for a certificate without this \
-             address, --any-name",
+            "migrate: {} accepts only TLS; specify --ca and --cert, and add --any-name if the \
+             server's certificate does not contain this address",
             self.address
         );
         Err(Failure::usage(message))
@@ -347,8 +355,8 @@ impl Source {
         let mut remarks = Vec::new();
         for path in [&self.data, &self.log] {
             if path.starts_with("/tmp") || path.starts_with("/var/tmp") {
-                let message =
-                    "a reboot or a cleaner may empty it; the data will be copied to a safe place";
+                let message = "a reboot or a cleanup job may empty this directory; the data will \
+                               be copied to a safe place";
                 remarks.push(format!("{}: {message}", path.display()));
                 break;
             }
@@ -356,20 +364,23 @@ impl Source {
         remarks.push(match self.pid {
             Some(pid) => format!("the Java options are taken from the running process {pid}"),
             None if self.found.properties.is_empty() && self.found.options.is_empty() => {
-                "the server is stopped, and no unit and no script beside zoo.cfg has Java \
-                 options; if it gets some in another way, such as a required login, start it \
-                 first"
+                "the server is stopped, and no Java options were found in a systemd unit or in \
+                 the scripts next to zoo.cfg; if it gets options in another way, for example to \
+                 require a login, start it first"
                     .to_owned()
             }
-            None => {
-                "the Java options are taken from the unit and the scripts beside zoo.cfg".to_owned()
-            }
+            None => "the Java options are taken from the systemd unit and the scripts next to \
+                     zoo.cfg"
+                .to_owned(),
         });
         if let Some(path) = &self.dynamic {
-            remarks.push(format!("the members come from {}", path.display()));
+            remarks.push(format!("the membership is read from {}", path.display()));
         }
         if !self.data.join("version-2").is_dir() {
-            remarks.push(format!("{}: no version-2: there is no data yet", self.data.display()));
+            remarks.push(format!(
+                "{} has no version-2 directory, so there is no data yet",
+                self.data.display()
+            ));
         }
         remarks
     }

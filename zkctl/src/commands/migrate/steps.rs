@@ -153,9 +153,9 @@ fn check_no_data_lost(before: Option<&Srvr>, copied: Option<Zxid>, after: &Srvr)
             Err(Failure::new(
                 exit::FAILED,
                 format!(
-                    "migrate: {new} serves txns up to {new_zxid}, but {old} had {old_zxid} and \
-                     has the newest data; stop {new} now, and check which dataDir it was started \
-                     with"
+                    "migrate: {new} has transactions only up to {new_zxid}, but {old} had \
+                     {old_zxid} and has the newest data; stop {new} now, and check which dataDir \
+                     it was started with"
                 ),
             ))
         }
@@ -196,7 +196,7 @@ pub fn check_program(target: Program, address: &str, status: Srvr) -> Result<Srv
         return Ok(status);
     }
     let message = format!(
-        "{} serves at {address}, not {}; check --stop and --start",
+        "{} is serving at {address}, not {}; check --stop and --start",
         status.program.name(),
         target.name()
     );
@@ -232,7 +232,7 @@ pub fn finish(
     let failure = match status.and_then(|status| admission.check(target).map(|()| status)) {
         Ok(after) => {
             let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
-            say(ctx, &format!("{} serves ({}{znodes})", source.address, after.mode));
+            say(ctx, &format!("{} is serving ({}{znodes})", source.address, after.mode));
             return check_no_data_lost(before, zxid, &after);
         }
         Err(failure) => failure,
@@ -280,7 +280,9 @@ impl Undo {
                 "everything is as it was before, but it is stopped: start it again".to_owned()
             }
             (false, Ok(())) => "everything is as it was before".to_owned(),
-            (_, Err(cleanup_failure)) => format!("and it could not be undone: {cleanup_failure}"),
+            (_, Err(cleanup_failure)) => {
+                format!("the changes could not be reverted: {cleanup_failure}")
+            }
         };
         Failure::new(
             failure.exit,
@@ -384,14 +386,14 @@ fn copy_data(
     problems.extend(compare_digests(data, &plan.file)?);
     let digest_setting = plan.file.value("digest.enabled");
     if !problems.is_empty() {
-        say(ctx, "the copy is a complete history, but these files have problems:");
+        say(ctx, "the copy contains all transactions, but these files have problems:");
         for problem in &problems {
             say(ctx, problem);
         }
     } else if digest_setting.is_none_or(|value| value.trim().eq_ignore_ascii_case("true")) {
-        say(ctx, "all files of the copy are good: checksums, txns and digests");
+        say(ctx, "verified all copied files: checksums, transactions and digests");
     } else {
-        say(ctx, "all files of the copy are good: checksums and txns");
+        say(ctx, "verified all copied files: checksums and transactions");
     }
     Ok(history_end)
 }
@@ -506,7 +508,7 @@ pub fn install_export(
     }
 
     let owner = std::fs::metadata(data).map_err(|error| of_file(data, &error))?;
-    say(ctx, &format!("giving the data to user {}", owner.uid()));
+    say(ctx, &format!("changing the owner of the data to user {}", owner.uid()));
     hand_over(&installed_dir, data)?;
     Ok(exported_zxid(&exported.out))
 }
@@ -579,6 +581,6 @@ mod tests {
             assert!(check_no_data_lost(None, old_zxid, &after).is_ok(), "{old_zxid:?}");
         }
         let failure = check_no_data_lost(None, Some(Zxid(8)), &after).unwrap_err();
-        assert!(failure.what.contains("Apache's server had 0x8"), "{failure}");
+        assert!(failure.what.contains("ZooKeeper had 0x8"), "{failure}");
     }
 }

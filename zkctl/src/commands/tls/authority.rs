@@ -55,8 +55,8 @@ impl Authority {
             return Err(Failure::new(
                 exit::EXISTS,
                 format!(
-                    "{} has a CA already; use zkctl tls host for more hosts, tls renew, or \
-                     another --dir",
+                    "{} already contains a CA; use zkctl tls host to add hosts, zkctl tls renew \
+                     to renew certificates, or another --dir",
                     dir.display()
                 ),
             ));
@@ -97,7 +97,10 @@ impl Authority {
             authority.certificate(&Subject { name, hosts: Vec::new(), server: false }, 1)?;
         let trial = certificate::read(trial.0.der()).map_err(|error| failed(&path, error))?;
         if !authority.has_issued(&trial) {
-            return Err(failed(&path, "zkctl tls init has not made this CA; use its own program"));
+            return Err(failed(
+                &path,
+                "this CA was not created by zkctl tls init; use the tool that created it",
+            ));
         }
         Ok(authority)
     }
@@ -193,9 +196,9 @@ fn already_issued(path: &Path, subject: &Subject) -> Failure {
     let remedy = if subject.server {
         "add --replace to issue it for new addresses, or use zkctl tls renew to keep the old ones"
     } else {
-        "zkctl tls renew replaces it"
+        "use zkctl tls renew to replace it"
     };
-    Failure::new(exit::EXISTS, format!("{} exists already; {remedy}", path.display()))
+    Failure::new(exit::EXISTS, format!("{} already exists; {remedy}", path.display()))
 }
 
 /// Lists the certificates in `dir` that its CA has issued, with their expiry times.
@@ -225,7 +228,8 @@ pub fn issued(dir: &Path) -> Result<Vec<(Subject, i64)>> {
 pub fn read(path: &Path) -> Result<Info> {
     let bytes = fs::read(path).map_err(|error| failed(path, error))?;
     let loaded = store::trusted(&bytes, "").map_err(|error| failed(path, error))?;
-    let first = loaded.value.first().ok_or_else(|| failed(path, "it holds no certificate"))?;
+    let first =
+        loaded.value.first().ok_or_else(|| failed(path, "the file contains no certificate"))?;
     certificate::read(first).map_err(|error| failed(path, error))
 }
 
@@ -250,7 +254,7 @@ fn ca_params(name: &str) -> CertificateParams {
 /// Generates a P-256 key, which is the key type that costs servers the least CPU time.
 fn new_key() -> Result<KeyPair> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
-        .map_err(|error| Failure::new(exit::FAILED, format!("tls: no new key: {error}")))
+        .map_err(|error| Failure::new(exit::FAILED, format!("tls: cannot generate a key: {error}")))
 }
 
 /// Writes a file atomically. Fails if it exists, unless `replace` is set.

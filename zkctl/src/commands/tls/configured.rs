@@ -217,7 +217,7 @@ impl CheckedConfig {
         let names = printable(&names.join(", "));
         let hosts = hosts.join(", ");
         Some(format!(
-            "it names {names}, and the server list has {hosts}; issue a certificate with that \
+            "it names {names}, but the membership lists {hosts}; issue a certificate with that \
              name, unless this host has not joined yet"
         ))
     }

@@ -86,7 +86,7 @@ impl RevocationList {
         };
         let lists = store::revoked(&bytes).map_err(|error| damaged(&error))?;
         let [list] = lists.as_slice() else {
-            return Err(failed(&path, "the file contains several CRLs; keep only that of this CA"));
+            return Err(failed(&path, "the file contains several CRLs; keep only this CA's CRL"));
         };
         RevocationList::decode(list).map(Some).map_err(|error| damaged(&error.field))
     }

@@ -140,7 +140,7 @@ impl TlsRollout<'_, '_> {
             Err(interrupted) => interrupted,
             Ok(()) => Failure {
                 what: format!(
-                    "tls enable: {}; the remaining servers are unchanged: repair this one, then \
+                    "tls enable: {}; the remaining servers are unchanged. Fix this server, then \
                      run the same command again",
                     failure.what
                 ),
@@ -216,7 +216,8 @@ impl TlsRollout<'_, '_> {
         }
         let id = self.members[index].id;
         let servers = self.addresses(index);
-        let timeout_message = "it was not restarted, because the ensemble cannot do without it";
+        let timeout_message =
+            "the server was not restarted, because the ensemble would lose its quorum";
         self.wait(index, step, timeout_message, |rollout| match of_id(rollout.ctx, id, &servers) {
             Ok((true, _)) => None,
             Ok((false, reason)) => Some(reason),
@@ -227,7 +228,7 @@ impl TlsRollout<'_, '_> {
     /// Waits until the server is serving and has caught up with the others.
     fn wait_until_back(&mut self, index: usize, step: Option<Step>) -> Result<()> {
         let id = self.members[index].id;
-        let timeout_message = "it was restarted and does not come back; its log has the reason";
+        let timeout_message = "the server did not come back after its restart (check its log)";
         self.wait(index, step, timeout_message, |rollout| {
             let Some(ensemble) = &rollout.ensemble else {
                 let status = rollout.survey.ask(&rollout.members[index].address).status;
@@ -257,15 +258,15 @@ impl TlsRollout<'_, '_> {
             match check::server(file("ca.pem"), file("client.pem"), &address) {
                 Ok(None) => reachable.push(address),
                 Ok(Some(fault)) | Err(Failure { what: fault, .. }) => {
-                    faults.push(format!("{} by TLS at port {port}: {fault}", host(&address)));
+                    faults.push(format!("{} over TLS on port {port}: {fault}", host(&address)));
                 }
             }
         }
 
         if !faults.is_empty() {
             let message = format!(
-                "tls enable: all servers have their settings, and clients do not reach {}; is the \
-                 port open in the firewall?",
+                "tls enable: all servers are configured, but clients cannot reach {}; is the port \
+                 open in the firewall?",
                 faults.join("; ")
             );
             return Err(Failure::new(exit::NO, message));
@@ -275,8 +276,9 @@ impl TlsRollout<'_, '_> {
             return self.ctx.printer.value(&json!({ "event": "done", "clients": reachable }));
         }
         remark(
-            "the plain port for clients is still open; when they use TLS, remove clientPort and \
-             the ;PORT of each server's line from zoo.cfg, and restart one server at a time",
+            "the plaintext client port is still open; once all clients use TLS, remove clientPort \
+             and the ;PORT suffix of each server line from zoo.cfg, and restart one server at a \
+             time",
         );
         if reachable.is_empty() {
             return self.ctx.printer.line("TLS is on.");

@@ -40,7 +40,7 @@ impl Conf {
         let invalid =
             |reason: &str| Failure::new(exit::FAILED, format!("{}: {path}: {reason}", remote.name));
         let contents =
-            answer.strip_suffix(b".").ok_or_else(|| invalid("it was not read to its end"))?;
+            answer.strip_suffix(b".").ok_or_else(|| invalid("the file was not read completely"))?;
         let mut parts = contents.splitn(2, |byte| *byte == b'\n');
         let path = String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
         let text =
@@ -92,8 +92,8 @@ impl Conf {
         }
         if !existing.is_empty() {
             let message = format!(
-                "{}: {path} belongs to another CA; give its folder with --dir, or remove the file \
-                 if nothing uses it",
+                "{}: {path} belongs to another CA; specify that CA's directory with --dir, or \
+                 remove the file if nothing uses it",
                 self.remote.name
             );
             return Err(Failure::new(exit::EXISTS, message));

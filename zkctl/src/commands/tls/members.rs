@@ -71,8 +71,8 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
         }
         None => {
             let message = format!(
-                "{}: no certificate names {}, as the list of servers does; make others in a new \
-                 folder: {init_command}-2",
+                "{}: no certificate names {}, which the membership uses; create certificates in a \
+                 new directory: {init_command}-2",
                 dir.display(),
                 hosts.join(" and ")
             );
@@ -86,8 +86,8 @@ fn check_is_zk_agent(ctx: &Context<'_>, address: &str) -> Result<()> {
     let message = match ask(address, "srvr", limit(ctx)) {
         Answer::Text(text) => match ServerStatus::parse(&text) {
             status if status.version.is_some() && !status.is_zk_agent() => {
-                "not a zk-agent; change this ensemble by hand, see docs/SECURITY.md, Between \
-                 servers"
+                "this server is not zk-agent; enable TLS manually (see docs/SECURITY.md, Between \
+                 servers)"
                     .to_owned()
             }
             _ => return Ok(()),
@@ -159,8 +159,8 @@ pub fn members(ctx: &mut Context<'_>, args: &Enable) -> Result<Members> {
     if voters < 3 {
         let message = format!(
             "tls enable: the ensemble has {voters} voters, and stops when one of them is \
-             restarted; add one with zkctl cluster join, or change it by hand, see \
-             docs/SECURITY.md, Between servers"
+             restarted; add a voter with zkctl cluster join, or enable TLS manually (see \
+             docs/SECURITY.md, Between servers)"
         );
         return Err(Failure::new(exit::NO, message));
     }
@@ -196,7 +196,7 @@ fn check_stores(list: &[Member]) -> Result<()> {
         (Some((custom, key_store)), Some((unconfigured, _))) => {
             let message = format!(
                 "tls enable: server {} has ssl.quorum.keyStore.location={} and server {} has \
-                 none; name certificates of the same CA on all servers, or on none",
+                 none; configure certificates from the same CA on all servers, or on none",
                 custom.id,
                 key_store.as_deref().unwrap_or_default(),
                 unconfigured.id

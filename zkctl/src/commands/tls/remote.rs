@@ -69,9 +69,9 @@ impl Remote {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| failed(&error.to_string()))?;
 
-        let mut stdin = child.stdin.take().expect("it is piped");
-        let stdout = child.stdout.take().expect("it is piped");
-        let stderr = child.stderr.take().expect("it is piped");
+        let mut stdin = child.stdin.take().expect("stdin was configured as a pipe");
+        let stdout = child.stdout.take().expect("stdout was configured as a pipe");
+        let stderr = child.stderr.take().expect("stderr was configured as a pipe");
         let (out, error) = std::thread::scope(|scope| {
             let error = scope.spawn(|| read_limited(stderr, ERROR_BYTES_MAX));
             // A failing script may not read all of its input. Its exit code reports the failure.
@@ -87,8 +87,9 @@ impl Remote {
             let marker = format!("{OUTPUT_MARKER}\n");
             let index = out.windows(marker.len()).position(|bytes| bytes == marker.as_bytes());
             let answer = index.map(|index| out[index + marker.len()..].to_vec());
-            return answer
-                .ok_or_else(|| failed("the login there runs no commands; use one with a shell"));
+            return answer.ok_or_else(|| {
+                failed("the remote account runs no commands; use an account with a shell")
+            });
         }
 
         let error = String::from_utf8_lossy(&error);
@@ -97,8 +98,8 @@ impl Remote {
             if reason.is_empty() { status.to_string() } else { reason.replace('\n', "; ") };
         if self.transport.is_some() && status.code() == Some(SSH_FAILED) {
             reason += &format!(
-                "; run ssh {} once to accept its host key, and let root log in there by an ssh \
-                 key, or give --ssh 'ssh -l USER' --sudo",
+                "; run ssh {} once to accept its host key, and either let root log in with an ssh \
+                 key or specify --ssh 'ssh -l USER' --sudo",
                 self.name
             );
         }
@@ -139,7 +140,7 @@ mod tests {
         let greeting = Remote::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
         assert_eq!(greeting.run("echo answer", b"").unwrap(), b"answer\n");
         let closed = Remote::new("zk1", Some("exit 255; :"), false).unwrap();
-        assert!(closed.run("true", b"").unwrap_err().what.contains("by an ssh key"));
+        assert!(closed.run("true", b"").unwrap_err().what.contains("with an ssh key"));
         for name in ["-oProxyCommand=x", "", "a b", "a;b"] {
             assert!(Remote::new(name, None, false).is_err(), "{name:?}");
         }

@@ -18,7 +18,8 @@ pub struct CertificateSerial(pub Vec<u8>);
 
 impl CertificateSerial {
     pub fn of(certificate: &Info) -> CertificateSerial {
-        CertificateSerial::from_hex(&certificate.serial).expect("the parser prints it in hex")
+        CertificateSerial::from_hex(&certificate.serial)
+            .expect("the certificate parser formats serial numbers in hexadecimal")
     }
 
     fn from_hex(text: &str) -> Option<CertificateSerial> {
