@@ -130,3 +130,105 @@ fn path(dir: &Path) -> PathBuf {
 fn system_time(unix_s: i64) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(unix_s.max(0).unsigned_abs())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const UTC_TIME: u8 = 0x17;
+    const GENERALIZED_TIME: u8 = 0x18;
+    const SEED_COUNT: u64 = 20_000;
+
+    fn element(tag: u8, body: &[u8]) -> Vec<u8> {
+        let mut bytes = vec![tag];
+        if body.len() >= 0x80 {
+            bytes.push(0x81);
+        }
+        bytes.push(u8::try_from(body.len()).unwrap());
+        bytes.extend_from_slice(body);
+        bytes
+    }
+
+    fn sequence(elements: &[Vec<u8>]) -> Vec<u8> {
+        element(der::SEQUENCE, &elements.concat())
+    }
+
+    /// Encodes a CRL with two entries, using placeholders for the fields that are not interpreted.
+    /// A real CA would produce different bytes in each run, so a seed would not be reproducible.
+    fn sample_crl() -> Vec<u8> {
+        let year_2000 = element(UTC_TIME, b"000101000000Z");
+        let year_2050 = element(GENERALIZED_TIME, b"20500101000000Z");
+        let entries = sequence(&[
+            sequence(&[element(der::INTEGER, &[1]), year_2000.clone()]),
+            sequence(&[element(der::INTEGER, &[2; 20]), year_2050.clone()]),
+        ]);
+        let algorithm = element(der::SEQUENCE, b"algorithm");
+        let content = sequence(&[
+            element(der::INTEGER, &[1]),
+            algorithm.clone(),
+            element(der::SEQUENCE, b"issuer"),
+            year_2000,
+            year_2050,
+            entries,
+            element(der::context(0), b"extensions"),
+        ]);
+        sequence(&[content, algorithm, element(der::BITS, b"signature")])
+    }
+
+    /// Returns a copy of `original` with one to three random edits.
+    fn mutate(original: &[u8], seed: u64) -> Vec<u8> {
+        // This is Knuth's MMIX linear congruential generator.
+        let mut state = seed;
+        let mut random_below = |limit: usize| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005);
+            state = state.wrapping_add(1_442_695_040_888_963_407);
+            (state >> 33) as usize % limit
+        };
+
+        let mut bytes = original.to_vec();
+        let edit_count = 1 + random_below(3);
+        for _ in 0..edit_count {
+            let offset = random_below(bytes.len());
+            match random_below(4) {
+                0 => bytes[offset] ^= 1_u8 << random_below(8),
+                1 => bytes[offset] = random_below(256) as u8,
+                2 => bytes.insert(offset, random_below(256) as u8),
+                _ => {
+                    bytes.remove(offset);
+                }
+            }
+        }
+        bytes
+    }
+
+    #[test]
+    fn only_a_complete_crl_is_decoded() {
+        let bytes = sample_crl();
+        let list = RevocationList::decode(&bytes).unwrap();
+        let expected = BTreeMap::from([
+            (CertificateSerial(vec![1]), 946_684_800_i64),
+            (CertificateSerial(vec![2; 20]), 2_524_608_000),
+        ]);
+        assert_eq!(list.revoked_at_s, expected);
+        assert_eq!(list.issuer_der, element(der::SEQUENCE, b"issuer"));
+
+        for length in 0..bytes.len() {
+            assert!(RevocationList::decode(&bytes[..length]).is_err(), "{length} bytes");
+        }
+    }
+
+    /// Goal: a damaged CRL never makes the decoder panic.
+    /// Method: decode seeded mutations of a valid CRL, and check that both outcomes occur.
+    #[test]
+    fn mutated_crls_do_not_cause_a_panic() {
+        let original = sample_crl();
+        let mut accepted_count = 0;
+        for seed in 0..SEED_COUNT {
+            let bytes = mutate(&original, seed);
+            let is_accepted = std::panic::catch_unwind(|| RevocationList::decode(&bytes).is_ok())
+                .unwrap_or_else(|_| panic!("the decoder panicked with seed {seed}"));
+            accepted_count += u64::from(is_accepted);
+        }
+        assert!((1..SEED_COUNT).contains(&accepted_count), "{accepted_count} were accepted");
+    }
+}
