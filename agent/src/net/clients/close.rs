@@ -7,6 +7,7 @@ use zk_core::refusal::Cause;
 use super::Clients;
 use crate::net::clients::conn::{Conn, Place};
 use crate::net::clients::io_thread::Order;
+use crate::net::clients::pause::PauseReason;
 use crate::net::stream::reset_on_close;
 
 /// Clients that have hung up and are closed in one turn. Thousands at once would keep the others waiting.
@@ -24,10 +25,10 @@ impl Clients {
     pub fn close(&mut self, slot: u32, now_ms: i64) {
         let deadline = now_ms + self.limits.handshake_ms;
         let Some(conn) = self.get_mut(slot) else { return };
-        if conn.closing {
+        if conn.pause.is_closing() {
             return;
         }
-        conn.closing = true;
+        conn.pause.insert(PauseReason::Closing);
         let is_sent = conn.queue.is_empty() && !conn.place.owes() && !conn.io.blocked;
         // Only its thread knows whether a handed-off socket is full.
         if !is_sent || conn.place.is_handed_off() {
@@ -60,7 +61,7 @@ impl Clients {
         match (&mut conn.place, &mut self.threads) {
             (Place::Loop(stream), _) => {
                 let buffer = self.shared.last_mut().map_or(&mut [][..], Vec::as_mut_slice);
-                stream.leave(conn.closing, buffer, &mut conn.io);
+                stream.leave(conn.pause.is_closing(), buffer, &mut conn.io);
             }
             (Place::Thread(_), Some(threads)) => _ = threads.order(slot, Order::Drop),
             (Place::Thread(_), None) => unreachable!("slot {slot} is handed off without a thread"),
@@ -77,7 +78,7 @@ impl Clients {
                 self.per_ip.remove(&ip);
             }
         }
-        self.gone.push((slot, (!conn.closing).then_some(conn.peer)));
+        self.gone.push((slot, (!conn.pause.is_closing()).then_some(conn.peer)));
     }
 
     /// Takes a closed connection that has not been reported to the core: its slot, and its address unless
@@ -106,12 +107,12 @@ impl Clients {
             self.deadlines.pop_front();
             let Some(conn) = self.get(slot) else { continue };
             // The deadline of the handshake may come while the connection closes.
-            let late = match conn.closing {
+            let late = match conn.pause.is_closing() {
                 true => deadline >= conn.flush_until_ms,
                 false => !conn.framing.is_greeted(),
             };
             if conn.generation == generation && late {
-                if !conn.closing {
+                if !conn.pause.is_closing() {
                     self.counters.handshake_late += 1;
                     let reason = "it has asked for no session within nio.sessionlessCnxnTimeout";
                     self.note_refusal(slot, Cause::Late, reason);

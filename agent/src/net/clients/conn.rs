@@ -11,6 +11,7 @@ use mio::net::TcpStream;
 
 use crate::net::clients::client_port::Framing;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
+use crate::net::clients::pause::{PauseReason, PauseReasons};
 use crate::net::clients::queue::Queue;
 use crate::net::stream::{Readiness, Stream};
 
@@ -29,6 +30,8 @@ pub enum Entry {
     Undecided,
     /// The TLS handshake waits for the client.
     Shaking,
+    /// The socket is ready, and the connection is queued for its next handshake step.
+    Queued,
     /// A helper thread computes for the handshake, or looks up the names in the certificate.
     Computing,
     /// The core knows the client.
@@ -111,6 +114,24 @@ impl Place {
     }
 }
 
+/// The state that determines how soon a connection's output is flushed.
+#[derive(Debug, Default)]
+pub struct FlushState {
+    /// Whether the client has sent input since the last flush, and so probably expects a reply.
+    pub awaits_reply: bool,
+    /// Whether the connection is in the low-priority flush queue.
+    pub is_deferred: bool,
+}
+
+/// The state used to decide whether a client is alive while its pings cannot reach the core.
+#[derive(Debug, Default)]
+pub struct LivenessState {
+    /// Whether the periodic liveness check includes this connection.
+    pub is_monitored: bool,
+    /// Whether the client has sent data or read some of its output since the last check.
+    pub was_active: bool,
+}
+
 /// A client's connection.
 #[derive(Debug)]
 pub struct Conn {
@@ -136,32 +157,15 @@ pub struct Conn {
     pub large_bytes: usize,
     /// What the poll has reported. A handed-off socket is readable only when its stream has ended.
     pub io: Readiness,
-    /// The core asked not to read.
-    pub paused: bool,
-    /// Too much output is queued to read on.
-    pub choked: bool,
-    /// Close when everything is sent.
-    pub closing: bool,
+    pub pause: PauseReasons,
+    pub flush: FlushState,
+    pub liveness: LivenessState,
     /// Until then a closing connection may send what it has left, `Now::mono_ms`.
     pub flush_until_ms: i64,
     /// `partial` may hold whole frames.
     pub backlog: bool,
-    /// The connection is queued for the next step of its handshake.
-    pub in_knocking: bool,
-    /// The client was read after its last flush, so it probably waits for a reply.
-    pub has_asked: bool,
-    /// The connection is queued to be flushed after those that wait for a reply.
-    pub in_later: bool,
-    /// The connection is among those whose silence is looked into.
-    pub in_held: bool,
-    /// Since the last look the client has sent something, or taken some of its output.
-    pub is_heard: bool,
     /// Its other end is a thread of the admin port.
     pub is_internal: bool,
-    /// It has sent a request that was too large.
-    pub was_oversized: bool,
-    /// The number of checks, 100 ms apart, until the loop reads this client again.
-    pub paused_checks: u8,
     /// The largest piece of its output since that was last short.
     pub largest_bytes: u32,
     /// Its socket, only for measuring memory. A network thread may have closed it already.
@@ -192,19 +196,12 @@ impl Conn {
             accepted_wall_ms: wall_ms,
             large_bytes: 0,
             io: Readiness::default(),
-            paused: false,
-            choked: false,
-            closing: false,
+            pause: PauseReasons::default(),
+            flush: FlushState::default(),
+            liveness: LivenessState::default(),
             flush_until_ms: i64::MIN,
             backlog: false,
-            in_knocking: false,
-            has_asked: false,
-            in_later: false,
-            in_held: false,
-            is_heard: false,
             is_internal: false,
-            was_oversized: false,
-            paused_checks: 0,
             largest_bytes: 0,
             unread_estimate_bytes: 0,
         }
@@ -213,7 +210,7 @@ impl Conn {
     /// Whether its requests may be handled now.
     #[inline]
     pub fn is_served(&self) -> bool {
-        !self.paused && !self.choked && !self.closing && self.paused_checks == 0
+        self.pause.is_empty()
     }
 
     /// Whether a request of its session has begun to arrive.
@@ -225,10 +222,17 @@ impl Conn {
     /// Its output has grown by `bytes`, to `unsent`. Returns whether it is too long to read on.
     #[inline]
     pub fn note_output(&mut self, bytes: usize, unsent: usize) -> bool {
-        let before = if self.choked { self.largest_bytes } else { 0 };
-        self.largest_bytes = before.max(u32::try_from(bytes).unwrap_or(u32::MAX));
-        self.choked = unsent > OUTPUT_SOFT_BYTES;
-        self.choked
+        let was_full = self.pause.contains(PauseReason::OutputFull);
+        let previous = if was_full { self.largest_bytes } else { 0 };
+        self.largest_bytes = previous.max(u32::try_from(bytes).unwrap_or(u32::MAX));
+
+        let is_full = unsent > OUTPUT_SOFT_BYTES;
+        if is_full {
+            self.pause.insert(PauseReason::OutputFull);
+        } else if was_full {
+            self.pause.remove(PauseReason::OutputFull);
+        }
+        is_full
     }
 
     /// Whether there may be requests to handle.

@@ -210,7 +210,8 @@ impl Clients {
                 Err(_) => return self.drop_now(slot),
             }
         }
-        if conn.entry == Entry::Shaking && !std::mem::replace(&mut conn.in_knocking, true) {
+        if conn.entry == Entry::Shaking {
+            conn.entry = Entry::Queued;
             match stream.sealed() {
                 Some(_) => tls.knocking.push_front((slot, conn.generation)),
                 None => tls.knocking.push_back((slot, conn.generation)),
@@ -222,7 +223,7 @@ impl Clients {
     fn hear(&mut self, client @ (slot, _): (u32, u32), now_ms: i64) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = super::threads::find(&mut self.slots, client) else { return };
-        conn.in_knocking = false;
+        conn.entry = Entry::Shaking;
         let Some(stream) = conn.place.stream() else { return };
         if stream.sealed().is_none() {
             stream.seal(Box::new(tls.tls.open_on_probation()));

@@ -6,11 +6,10 @@
 use super::Clients;
 use super::threads::find;
 use crate::net::clients::io_thread::ClientId;
+use crate::net::clients::pause::PauseReason;
 
 /// Pause between two checks of these clients, in ms.
 const CHECK_MS: i64 = 100;
-/// Checks for which a client is not read after it has repeated a request that is too large.
-const PAUSED_CHECKS: u8 = 5;
 /// If no client was read for this long, in ms, the input of network threads is not known any more.
 const UNKNOWN_AFTER_MS: i64 = 1000;
 
@@ -33,7 +32,7 @@ impl Clients {
     /// Has a client checked until it is read again and its request is complete.
     pub(super) fn hold(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
-        if !std::mem::replace(&mut conn.in_held, true) {
+        if !std::mem::replace(&mut conn.liveness.is_monitored, true) {
             let generation = conn.generation;
             self.held.clients.push((slot, generation));
         }
@@ -42,8 +41,8 @@ impl Clients {
     /// A request was too large. Clients such as Kafka repeat it as soon as they have the error.
     pub fn slow_down(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
-        if std::mem::replace(&mut conn.was_oversized, true) {
-            conn.paused_checks = PAUSED_CHECKS;
+        conn.pause.on_oversized_request();
+        if conn.pause.contains(PauseReason::Oversized) {
             self.hold(slot);
         }
     }
@@ -73,13 +72,17 @@ impl Clients {
         let mut unread = Vec::new();
         for client @ (slot, _) in std::mem::take(&mut self.held.clients) {
             let Some(conn) = find(&mut self.slots, client) else { continue };
-            let waits = !conn.choked && !conn.is_served() && (conn.io.readable || conn.backlog);
-            if (std::mem::take(&mut conn.is_heard) || waits) && !conn.io.hung_up {
+            let waits = !conn.pause.contains(PauseReason::OutputFull)
+                && !conn.is_served()
+                && (conn.io.readable || conn.backlog);
+            if (std::mem::take(&mut conn.liveness.was_active) || waits) && !conn.io.hung_up {
                 unread.push(slot);
             }
-            conn.paused_checks = conn.paused_checks.saturating_sub(1);
-            conn.in_held = !conn.closing && (!conn.is_served() || conn.is_within_frame());
-            if conn.in_held {
+
+            conn.pause.on_liveness_check();
+            conn.liveness.is_monitored =
+                !conn.pause.is_closing() && (!conn.is_served() || conn.is_within_frame());
+            if conn.liveness.is_monitored {
                 self.held.clients.push(client);
             }
             self.make_ready(slot);

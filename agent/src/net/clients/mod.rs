@@ -11,6 +11,7 @@ pub mod refusals;
 pub mod queue;
 pub mod mailbox;
 pub mod io_thread;
+pub mod pause;
 pub mod conn;
 mod counters;
 mod origin;
@@ -32,6 +33,7 @@ use mio::{Interest, Registry, Token};
 use crate::net::clients::batch::Batch;
 use crate::net::clients::conn::{Conn, Entry, Place, READ_DIRECT_BYTES};
 use crate::net::clients::io_thread::ClientId;
+use crate::net::clients::pause::PauseReason;
 use crate::net::clients::queue::Spares;
 use crate::net::clients::refusals::Refusals;
 use crate::net::ports::Arrival;
@@ -240,7 +242,7 @@ impl Clients {
             if conn.entry != Entry::Done {
                 return self.knock(slot);
             }
-            conn.is_heard = true;
+            conn.liveness.was_active = true;
             if conn.io.hung_up && conn.io.enter_ready() {
                 let generation = conn.generation;
                 self.parting.push_back((slot, generation));
@@ -314,7 +316,7 @@ impl Clients {
             (bytes, start)
         };
         self.input_bytes -= start;
-        (conn.backlog, conn.has_asked) = (false, true);
+        (conn.backlog, conn.flush.awaits_reply) = (false, true);
         let (mut end, mut ended) = (start, false);
         if conn.io.readable && !waiting {
             let read = match &mut conn.place {
@@ -447,7 +449,7 @@ impl Clients {
         self.counters.words_answered += 1;
         if let Some(conn) = self.get_mut(slot) {
             conn.received += 1;
-            conn.paused = true;
+            conn.pause.insert(PauseReason::Requested);
         }
     }
 
@@ -465,9 +467,13 @@ impl Clients {
 
     /// Stops or resumes reading a client's requests.
     pub fn set_paused(&mut self, slot: u32, paused: bool) {
-        if let Some(conn) = self.get_mut(slot) {
-            conn.paused = paused;
-            if paused { self.hold(slot) } else { self.make_ready(slot) }
+        let Some(conn) = self.get_mut(slot) else { return };
+        if paused {
+            conn.pause.insert(PauseReason::Requested);
+            self.hold(slot);
+        } else {
+            conn.pause.remove(PauseReason::Requested);
+            self.make_ready(slot);
         }
     }
 

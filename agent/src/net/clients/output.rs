@@ -6,6 +6,7 @@ use super::threads::find;
 use super::{Clients, Threads};
 use crate::net::clients::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, Place};
 use crate::net::clients::io_thread::Order;
+use crate::net::clients::pause::PauseReason;
 use crate::net::clients::queue::Sent;
 
 /// Clients that are flushed or closed in one turn although they wait for no reply. An event for
@@ -17,11 +18,11 @@ impl Clients {
     pub(super) fn make_dirty(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         let client = (slot, conn.generation);
-        if conn.has_asked {
+        if conn.flush.awaits_reply {
             if conn.io.enter_dirty() {
                 self.dirty.push(client);
             }
-        } else if !conn.io.blocked && !std::mem::replace(&mut conn.in_later, true) {
+        } else if !conn.io.blocked && !std::mem::replace(&mut conn.flush.is_deferred, true) {
             self.later.push_back(client);
         }
     }
@@ -30,13 +31,13 @@ impl Clients {
     #[inline]
     pub fn send_now(&mut self, slot: u32, bytes: &[u8]) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        let is_next = conn.queue.is_empty() && !conn.closing;
+        let is_next = conn.queue.is_empty() && !conn.pause.is_closing();
         let Some(stream) = conn.place.stream().filter(|_| is_next) else {
             return self.send(slot, bytes);
         };
         self.counters.bytes_sent += bytes.len() as u64;
         match conn.queue.send_now(bytes, stream, &mut conn.io) {
-            Sent::All => conn.has_asked = false,
+            Sent::All => conn.flush.awaits_reply = false,
             Sent::Blocked => {
                 self.output_bytes += conn.queue.len();
                 if conn.note_output(bytes.len(), conn.queue.len()) {
@@ -54,7 +55,7 @@ impl Clients {
     /// Queues bytes for a client; they leave at [`Clients::flush_dirty`].
     pub fn send(&mut self, slot: u32, bytes: &[u8]) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        if conn.closing {
+        if conn.pause.is_closing() {
             return;
         }
         let (queued, handed_off) =
@@ -107,7 +108,7 @@ impl Clients {
         for _ in 0..LATER_PER_TURN_MAX {
             let Some(client) = self.later.pop_front() else { break };
             if let Some(conn) = find(&mut self.slots, client) {
-                conn.in_later = false;
+                conn.flush.is_deferred = false;
                 self.flush(client.0);
             }
         }
@@ -125,7 +126,7 @@ impl Clients {
 
     fn flush(&mut self, slot: u32) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        conn.has_asked = false;
+        conn.flush.awaits_reply = false;
         let before = conn.queue.len();
         let sent = match (&mut conn.place, &mut self.threads) {
             (Place::Loop(stream), _) => conn.queue.flush(stream, &mut conn.io),
@@ -135,7 +136,7 @@ impl Clients {
                     self.spares.keep(conn.queue.clear());
                     self.output_bytes -= before;
                 }
-                if conn.closing {
+                if conn.pause.is_closing() {
                     threads.order(slot, Order::Close);
                 }
                 return;
@@ -143,19 +144,20 @@ impl Clients {
             (Place::Thread(_), None) => unreachable!("slot {slot} is handed off without a thread"),
         };
         self.output_bytes -= before - conn.queue.len();
-        conn.is_heard |= conn.choked && conn.queue.len() < before;
+        conn.liveness.was_active |=
+            conn.pause.contains(PauseReason::OutputFull) && conn.queue.len() < before;
         match sent {
             Sent::All => {
                 self.spares.keep(conn.queue.clear());
-                if conn.closing {
+                if conn.pause.is_closing() {
                     return self.drop_now(slot);
                 }
-                conn.choked = false;
+                conn.pause.remove(PauseReason::OutputFull);
                 self.make_ready(slot);
             }
             Sent::Blocked => {
                 if conn.queue.len() < OUTPUT_SOFT_BYTES / 2 {
-                    conn.choked = false;
+                    conn.pause.remove(PauseReason::OutputFull);
                     self.make_ready(slot);
                 }
             }

@@ -19,7 +19,7 @@ impl Clients {
             // rustls cannot export a connection.
             () if conn.place.tls().is_some() => Some("it has TLS"),
             () if conn.is_internal => Some("it is the admin port's"),
-            () if conn.closing || conn.place.is_handed_off() => {
+            () if conn.pause.is_closing() || conn.place.is_handed_off() => {
                 Some("the client has no global session")
             }
             () if !conn.framing.is_at_frame() => Some("a request is still in progress"),

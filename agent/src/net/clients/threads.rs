@@ -16,6 +16,7 @@ use crate::net::clients::io_thread::{
     ClientId, IoThread, Order, Post, REPORTS_BYTES_MAX, Report, Returned, WINDOW_BYTES,
 };
 use crate::net::clients::mailbox::{Bell, Mail};
+use crate::net::clients::pause::PauseReason;
 use crate::settings::IoThreads;
 use crate::worker::Wake;
 
@@ -89,7 +90,7 @@ impl Threads {
     pub(super) fn hand_off(&mut self, slot: u32, conn: &mut Conn) {
         let Place::Loop(stream) = &mut conn.place else { return };
         let is_quiet = conn.queue.is_empty() && !stream.owes() && !conn.io.blocked;
-        let is_open = conn.framing.is_greeted() && !conn.closing && !conn.io.hung_up;
+        let is_open = conn.framing.is_greeted() && !conn.pause.is_closing() && !conn.io.hung_up;
         if !(self.hands_off && is_quiet && is_open)
             || self.registry.deregister(stream.socket()).is_err()
         {
@@ -276,7 +277,7 @@ impl Clients {
                     conn.partial = self.spares.take();
                 }
                 conn.partial.extend_from_slice(input);
-                (conn.backlog, conn.is_heard) = (true, true);
+                (conn.backlog, conn.liveness.was_active) = (true, true);
                 self.input_bytes += length;
                 self.counters.bytes_received += length as u64;
                 self.make_ready(client.0);
@@ -292,15 +293,15 @@ impl Clients {
                 let Some(conn) = find(&mut self.slots, client) else { return };
                 let Place::Thread(handed_off) = &mut conn.place else { return };
                 handed_off.unsent -= count;
-                conn.is_heard |= conn.choked;
+                conn.liveness.was_active |= conn.pause.contains(PauseReason::OutputFull);
                 if conn.unsent() < OUTPUT_SOFT_BYTES / 2 {
-                    conn.choked = false;
+                    conn.pause.remove(PauseReason::OutputFull);
                     self.make_ready(client.0);
                 }
             }
             Report::Gone(client) => {
                 let Some(conn) = find(&mut self.slots, client) else { return };
-                self.counters.dropped += u64::from(!conn.closing);
+                self.counters.dropped += u64::from(!conn.pause.is_closing());
                 self.drop_now(client.0);
             }
             Report::CaughtUp => {

@@ -1,0 +1,94 @@
+//! Tracks the reasons why the event loop does not read a client's requests.
+
+/// The number of liveness checks for which a client is paused if it repeats an oversized request.
+const PENALTY_CHECKS: u8 = 5;
+
+/// A reason not to read from a client. Each value is a separate bit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum PauseReason {
+    /// The core has requested a pause, or the server is answering a four-letter word.
+    Requested = 1,
+    /// Too much output is queued for the client.
+    OutputFull = 2,
+    /// The client has sent more than one oversized request. This pause ends by itself.
+    Oversized = 4,
+    /// The connection will be closed as soon as its output has been sent.
+    Closing = 8,
+}
+
+/// The set of reasons that apply to one client. Its requests are read only if the set is empty.
+#[derive(Debug, Default)]
+pub struct PauseReasons {
+    bits: u8,
+    has_sent_oversized: bool,
+    /// The number of liveness checks until [`PauseReason::Oversized`] is removed.
+    penalty_checks: u8,
+}
+
+impl PauseReasons {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.bits == 0
+    }
+
+    #[inline]
+    pub fn contains(&self, reason: PauseReason) -> bool {
+        self.bits & (reason as u8) != 0
+    }
+
+    #[inline]
+    pub fn is_closing(&self) -> bool {
+        self.contains(PauseReason::Closing)
+    }
+
+    #[inline]
+    pub fn insert(&mut self, reason: PauseReason) {
+        self.bits |= reason as u8;
+    }
+
+    #[inline]
+    pub fn remove(&mut self, reason: PauseReason) {
+        self.bits &= !(reason as u8);
+    }
+
+    /// Records an oversized request, and pauses the client unless this is its first one.
+    pub fn on_oversized_request(&mut self) {
+        if self.has_sent_oversized {
+            self.penalty_checks = PENALTY_CHECKS;
+            self.insert(PauseReason::Oversized);
+        }
+        self.has_sent_oversized = true;
+    }
+
+    /// Counts down the pause that follows a repeated oversized request.
+    pub fn on_liveness_check(&mut self) {
+        self.penalty_checks = self.penalty_checks.saturating_sub(1);
+        if self.penalty_checks == 0 {
+            self.remove(PauseReason::Oversized);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_penalty_expires_without_ending_other_pauses() {
+        let mut reasons = PauseReasons::default();
+        reasons.on_oversized_request();
+        assert!(reasons.is_empty(), "the first oversized request must not cause a pause");
+
+        reasons.on_oversized_request();
+        reasons.insert(PauseReason::OutputFull);
+        for _ in 0..PENALTY_CHECKS {
+            assert!(reasons.contains(PauseReason::Oversized));
+            reasons.on_liveness_check();
+        }
+        assert!(!reasons.is_empty());
+
+        reasons.remove(PauseReason::OutputFull);
+        assert!(reasons.is_empty());
+    }
+}
