@@ -9,6 +9,7 @@
 
 pub mod state;
 
+use std::fmt;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -22,7 +23,7 @@ use crate::net::socket_activation::{CONNECTION, STATE};
 use crate::service::systemd::Systemd;
 use crate::settings::admission::Admission;
 use crate::sys::{clock, pass_fds};
-use state::{KeptConn, State};
+use state::{HandoverDecodeError, KeptConn, State};
 
 /// The largest state, in bytes. Further connections are closed.
 pub const STATE_BYTES_MAX: usize = 256 << 20;
@@ -50,6 +51,48 @@ pub struct Arrived {
 /// What the server takes over: the head of the core's state, and the connections.
 pub type Adopted = (Vec<u8>, Vec<(KeptConn, OwnedFd)>);
 
+/// The reason why the inherited connections cannot be used.
+#[derive(Debug)]
+enum AdoptError {
+    ReceiveSockets(io::Error),
+    NoUniqueState,
+    ReadState(io::Error),
+    StateTooLarge {
+        bytes: u64,
+    },
+    Decode(HandoverDecodeError),
+    /// The authentication or access control settings have changed, as described in the message.
+    SettingsChanged(String),
+    SocketCountMismatch {
+        expected: usize,
+    },
+    SpawnThread(io::Error),
+}
+
+impl fmt::Display for AdoptError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ReceiveSockets(error) => write!(f, "cannot receive the sockets: {error}"),
+            Self::NoUniqueState => {
+                f.write_str("the service manager passes no state file, or more than one")
+            }
+            Self::ReadState(error) => write!(f, "cannot read the state file: {error}"),
+            Self::StateTooLarge { bytes } => {
+                write!(f, "the state file is too large ({bytes} bytes)")
+            }
+            Self::Decode(error) => write!(f, "{error}"),
+            Self::SettingsChanged(change) => f.write_str(change),
+            Self::SocketCountMismatch { expected } => write!(
+                f,
+                "the state has {expected} connections, but a different number of sockets arrived"
+            ),
+            Self::SpawnThread(error) => {
+                write!(f, "cannot start a thread for the inherited connections: {error}")
+            }
+        }
+    }
+}
+
 /// Logs why connections of the last process are closed.
 pub fn warn(connections: usize, why: &str) {
     log::warn!("{NOT_ADOPTED} connections={connections} reason={why:?}");
@@ -67,7 +110,7 @@ impl Arrived {
             return None;
         }
         let (files, ends): (Vec<_>, Vec<_>) = passed.into_iter().partition(|it| it.0 == STATE);
-        let state = read(files);
+        let state = read_state(files);
         let named = state.as_ref().map_or(0, |state| state.conns.len());
         // Of a message that crosses the limit the kernel would open a part, which nothing could close.
         if named as u64 > descriptors {
@@ -76,16 +119,15 @@ impl Arrived {
         }
         let sockets = pass_fds::unpark(&Vec::from_iter(ends.into_iter().map(|(_, fd)| fd)));
         let count = sockets.as_ref().map_or(0, Vec::len);
-        let checked = sockets.map_err(|error| format!("cannot receive them: {error}"));
-        let checked = checked.and_then(|sockets| {
+        let inherited = sockets.map_err(AdoptError::ReceiveSockets).and_then(|sockets| {
             let state = state?;
-            state.admission.check(admission)?;
+            state.admission.check(admission).map_err(AdoptError::SettingsChanged)?;
             if state.conns.len() != count {
-                return Err(format!("the state has {} connections", state.conns.len()));
+                return Err(AdoptError::SocketCountMismatch { expected: state.conns.len() });
             }
-            Arrived::keep(state, sockets).map_err(|error| format!("no thread for them: {error}"))
+            Arrived::keep(state, sockets).map_err(AdoptError::SpawnThread)
         });
-        checked.map_err(|why| warn(count, &why)).ok()
+        inherited.inspect_err(|error| warn(count, &error.to_string())).ok()
     }
 
     /// A thread closes each connection whose hold ends while the data is loaded.
@@ -130,16 +172,18 @@ impl Arrived {
     }
 }
 
-fn read(mut files: Vec<(String, OwnedFd)>) -> Result<State, String> {
-    let (Some((_, file)), true) = (files.pop(), files.is_empty()) else {
-        return Err("the service manager passes no state, or several".to_owned());
-    };
-    let (file, unreadable) = (File::from(file), |error| format!("cannot read the state: {error}"));
-    let length = file.metadata().map_err(unreadable)?.len();
+fn read_state(mut files: Vec<(String, OwnedFd)>) -> Result<State, AdoptError> {
+    if files.len() != 1 {
+        return Err(AdoptError::NoUniqueState);
+    }
+    let (_, fd) = files.remove(0);
+    let file = File::from(fd);
+
+    let length = file.metadata().map_err(AdoptError::ReadState)?.len();
     if length > 2 * STATE_BYTES_MAX as u64 {
-        return Err(format!("the state has {length} bytes"));
+        return Err(AdoptError::StateTooLarge { bytes: length });
     }
     let mut bytes = vec![0; length as usize];
-    file.read_exact_at(&mut bytes, 0).map_err(unreadable)?;
-    State::decode(&bytes)
+    file.read_exact_at(&mut bytes, 0).map_err(AdoptError::ReadState)?;
+    State::decode(&bytes).map_err(AdoptError::Decode)
 }

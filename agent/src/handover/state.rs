@@ -10,6 +10,7 @@
 //! It holds users' data and hashes of passwords, so it is never written to a disk. Any change of it, or of the
 //! core's parts, needs a new number, and the next version must still read this one.
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use zk_wire::Writer;
@@ -45,6 +46,28 @@ pub struct KeptConn {
     pub core: Vec<u8>,
 }
 
+/// An error from decoding the handover state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HandoverDecodeError {
+    UnknownFormat,
+    Truncated,
+    ChecksumMismatch,
+    InvalidField(DecodeError),
+}
+
+impl fmt::Display for HandoverDecodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UnknownFormat => f.write_str("the state has an unknown format"),
+            Self::Truncated => f.write_str("the state is truncated"),
+            Self::ChecksumMismatch => f.write_str("the state is damaged"),
+            Self::InvalidField(error) => write!(f, "the state is invalid: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for HandoverDecodeError {}
+
 fn bytes(from: &mut Reader<'_>, field: &'static str) -> Result<Vec<u8>, DecodeError> {
     Ok(from.buffer(field)?.unwrap_or_default().to_vec())
 }
@@ -75,14 +98,13 @@ impl State {
 
     /// # Errors
     /// What is wrong with the bytes.
-    pub fn decode(bytes: &[u8]) -> Result<State, String> {
-        let rest = bytes.strip_prefix(MAGIC).ok_or("the state has an unknown format")?;
-        let (crc, body) = rest.split_first_chunk().ok_or("the state is cut short")?;
+    pub fn decode(bytes: &[u8]) -> Result<State, HandoverDecodeError> {
+        let rest = bytes.strip_prefix(MAGIC).ok_or(HandoverDecodeError::UnknownFormat)?;
+        let (crc, body) = rest.split_first_chunk().ok_or(HandoverDecodeError::Truncated)?;
         if u32::from_be_bytes(*crc) != crc32c::crc32c(body) {
-            return Err("the state is damaged".to_owned());
+            return Err(HandoverDecodeError::ChecksumMismatch);
         }
-        State::read(&mut Reader::new(body))
-            .map_err(|error| format!("the state is invalid: {error}"))
+        State::read(&mut Reader::new(body)).map_err(HandoverDecodeError::InvalidField)
     }
 
     fn read(from: &mut Reader<'_>) -> Result<State, DecodeError> {
