@@ -33,9 +33,9 @@ pub const STATE_BYTES_MAX: usize = 256 << 20;
 /// # Errors
 /// When the kernel refuses a descriptor or memory.
 pub fn store(systemd: &Systemd, state: &State, sockets: &[OwnedFd]) -> io::Result<()> {
-    let ends = pass_fds::park(&Vec::from_iter(sockets.iter().map(AsRawFd::as_raw_fd)))?;
+    let pair_ends = pass_fds::park(&Vec::from_iter(sockets.iter().map(AsRawFd::as_raw_fd)))?;
     let file = pass_fds::sealed_file("zk-agent-state", &state.encode())?;
-    systemd.keep(CONNECTION, &Vec::from_iter(ends.iter().map(AsFd::as_fd)))?;
+    systemd.keep(CONNECTION, &Vec::from_iter(pair_ends.iter().map(AsFd::as_fd)))?;
     systemd.keep(STATE, &[file.as_fd()])
 }
 
@@ -44,7 +44,7 @@ pub struct Arrived {
     /// Without its connections.
     state: State,
     loaded: mpsc::Sender<()>,
-    keeper: JoinHandle<Vec<(KeptConn, OwnedFd)>>,
+    expiry_thread: JoinHandle<Vec<(KeptConn, OwnedFd)>>,
     count: usize,
 }
 
@@ -94,8 +94,8 @@ impl fmt::Display for AdoptError {
 }
 
 /// Logs why connections of the last process are closed.
-pub fn warn(connections: usize, why: &str) {
-    log::warn!("{NOT_ADOPTED} connections={connections} reason={why:?}");
+pub fn warn(connections: usize, reason: &str) {
+    log::warn!("{NOT_ADOPTED} connections={connections} reason={reason:?}");
 }
 
 impl Arrived {
@@ -109,15 +109,18 @@ impl Arrived {
         if passed.is_empty() {
             return None;
         }
-        let (files, ends): (Vec<_>, Vec<_>) = passed.into_iter().partition(|it| it.0 == STATE);
+
+        let (files, pair_ends): (Vec<_>, Vec<_>) =
+            passed.into_iter().partition(|(name, _)| name == STATE);
         let state = read_state(files);
-        let named = state.as_ref().map_or(0, |state| state.conns.len());
+        let expected = state.as_ref().map_or(0, |state| state.conns.len());
         // Of a message that crosses the limit the kernel would open a part, which nothing could close.
-        if named as u64 > descriptors {
-            warn(named, &format!("the limit of open files leaves room for {descriptors}"));
+        if expected as u64 > descriptors {
+            warn(expected, &format!("the limit of open files leaves room for {descriptors}"));
             return None;
         }
-        let sockets = pass_fds::unpark(&Vec::from_iter(ends.into_iter().map(|(_, fd)| fd)));
+
+        let sockets = pass_fds::unpark(&Vec::from_iter(pair_ends.into_iter().map(|(_, fd)| fd)));
         let count = sockets.as_ref().map_or(0, Vec::len);
         let inherited = sockets.map_err(AdoptError::ReceiveSockets).and_then(|sockets| {
             let state = state?;
@@ -134,33 +137,39 @@ impl Arrived {
     fn keep(mut state: State, sockets: Vec<OwnedFd>) -> io::Result<Arrived> {
         let mut conns: Vec<_> = std::mem::take(&mut state.conns).into_iter().zip(sockets).collect();
         conns.sort_by_key(|(conn, _)| std::cmp::Reverse(conn.due_ms));
-        let ((loaded, is_loaded), count) = (mpsc::channel(), conns.len());
-        let keeper = std::thread::Builder::new().name("handover".to_owned()).spawn(move || {
-            while let Some((conn, _)) = conns.last() {
-                let left_ms = conn.due_ms.saturating_sub(clock::now().mono_ms).max(0);
-                match is_loaded.recv_timeout(Duration::from_millis(left_ms as u64)) {
-                    Err(RecvTimeoutError::Timeout) => drop(conns.pop()),
-                    _ => break,
+        let count = conns.len();
+
+        let (loaded, loaded_receiver) = mpsc::channel();
+        let expiry_thread =
+            std::thread::Builder::new().name("handover".to_owned()).spawn(move || {
+                while let Some((conn, _)) = conns.last() {
+                    let left_ms = conn.due_ms.saturating_sub(clock::now().mono_ms).max(0);
+                    match loaded_receiver.recv_timeout(Duration::from_millis(left_ms as u64)) {
+                        Err(RecvTimeoutError::Timeout) => {
+                            conns.pop();
+                        }
+                        _ => break,
+                    }
                 }
-            }
-            conns
-        })?;
-        Ok(Arrived { state, loaded, keeper, count })
+                conns
+            })?;
+        Ok(Arrived { state, loaded, expiry_thread, count })
     }
 
     /// Closes all connections and logs the reason.
     pub fn discard(self, reason: &str) {
         drop(self.loaded);
-        drop(self.keeper.join().expect("a panic aborts the process"));
+        drop(self.expiry_thread.join().expect("a panic aborts the process"));
         warn(self.count, reason);
     }
 
     /// The data of the directory with this id is loaded.
     pub fn on_loaded(self, directory: u128) -> Option<Adopted> {
         drop(self.loaded);
-        let mut conns = self.keeper.join().expect("a panic aborts the process");
+        let mut conns = self.expiry_thread.join().expect("a panic aborts the process");
         let now_ms = clock::now().mono_ms;
         conns.retain(|(conn, _)| conn.due_ms > now_ms);
+
         if self.state.directory != directory {
             warn(self.count, "the state is that of another data directory");
             return None;
@@ -168,7 +177,7 @@ impl Arrived {
         if conns.len() < self.count {
             warn(self.count - conns.len(), "the start took longer than they may be held");
         }
-        (!conns.is_empty()).then_some((self.state.head, conns))
+        if conns.is_empty() { None } else { Some((self.state.head, conns)) }
     }
 }
 

@@ -68,8 +68,8 @@ impl fmt::Display for HandoverDecodeError {
 
 impl std::error::Error for HandoverDecodeError {}
 
-fn bytes(from: &mut Reader<'_>, field: &'static str) -> Result<Vec<u8>, DecodeError> {
-    Ok(from.buffer(field)?.unwrap_or_default().to_vec())
+fn read_bytes(reader: &mut Reader<'_>, field: &'static str) -> Result<Vec<u8>, DecodeError> {
+    Ok(reader.buffer(field)?.unwrap_or_default().to_vec())
 }
 
 impl State {
@@ -77,13 +77,17 @@ impl State {
         let mut out = Vec::new();
         out.put_long((self.directory >> 64) as i64);
         out.put_long(self.directory as i64);
+
         out.put_int(self.admission.settings.len() as i32);
         for (name, hash) in &self.admission.settings {
             out.put_string(name);
             out.put_long(*hash as i64);
         }
         out.put_int(self.admission.users.len() as i32);
-        self.admission.users.iter().for_each(|hash| out.put_long(*hash as i64));
+        for hash in &self.admission.users {
+            out.put_long(*hash as i64);
+        }
+
         out.put_buffer(Some(&self.head));
         out.put_int(self.conns.len() as i32);
         for conn in &self.conns {
@@ -91,7 +95,9 @@ impl State {
             out.put_string(&conn.peer.to_string());
             out.put_long(conn.accepted_wall_ms);
             out.put_long(conn.received as i64);
-            [&conn.input, &conn.output, &conn.core].iter().for_each(|it| out.put_buffer(Some(it)));
+            out.put_buffer(Some(&conn.input));
+            out.put_buffer(Some(&conn.output));
+            out.put_buffer(Some(&conn.core));
         }
         seal(&out)
     }
@@ -107,35 +113,38 @@ impl State {
         State::read(&mut Reader::new(body)).map_err(HandoverDecodeError::InvalidField)
     }
 
-    fn read(from: &mut Reader<'_>) -> Result<State, DecodeError> {
-        let (high, low) = (from.long("State.directory")?, from.long("State.directory")?);
+    fn read(reader: &mut Reader<'_>) -> Result<State, DecodeError> {
+        let high = reader.long("State.directory")?;
+        let low = reader.long("State.directory")?;
         let directory = u128::from(high as u64) << 64 | u128::from(low as u64);
+
         let mut admission = Admission::default();
-        for _ in 0..from.count("State.settings")?.unwrap_or(0) {
-            let name = from.string("Setting.name")?.into_owned();
-            admission.settings.insert(name, from.long("Setting.hash")? as u64);
+        for _ in 0..reader.count("State.settings")?.unwrap_or(0) {
+            let name = reader.string("Setting.name")?.into_owned();
+            admission.settings.insert(name, reader.long("Setting.hash")? as u64);
         }
-        for _ in 0..from.count("State.users")?.unwrap_or(0) {
-            admission.users.insert(from.long("User.hash")? as u64);
+        for _ in 0..reader.count("State.users")?.unwrap_or(0) {
+            admission.users.insert(reader.long("User.hash")? as u64);
         }
-        let head = bytes(from, "State.head")?;
-        let count = from.count("State.conns")?.unwrap_or(0);
-        let conns = (0..count).map(|_| KeptConn::read(from)).collect::<Result<_, _>>()?;
+
+        let head = read_bytes(reader, "State.head")?;
+        let count = reader.count("State.conns")?.unwrap_or(0);
+        let conns = (0..count).map(|_| KeptConn::read(reader)).collect::<Result<_, _>>()?;
         Ok(State { directory, admission, head, conns })
     }
 }
 
 impl KeptConn {
-    fn read(from: &mut Reader<'_>) -> Result<KeptConn, DecodeError> {
-        let no_address = DecodeError::Value { field: "Conn.address", value: 0 };
+    fn read(reader: &mut Reader<'_>) -> Result<KeptConn, DecodeError> {
+        let invalid_address = DecodeError::Value { field: "Conn.address", value: 0 };
         Ok(KeptConn {
-            due_ms: from.long("Conn.due")?,
-            peer: from.string("Conn.address")?.parse().map_err(|_| no_address)?,
-            accepted_wall_ms: from.long("Conn.accepted")?,
-            received: from.long("Conn.received")?.max(0) as u64,
-            input: bytes(from, "Conn.input")?,
-            output: bytes(from, "Conn.output")?,
-            core: bytes(from, "Conn.core")?,
+            due_ms: reader.long("Conn.due")?,
+            peer: reader.string("Conn.address")?.parse().map_err(|_| invalid_address)?,
+            accepted_wall_ms: reader.long("Conn.accepted")?,
+            received: reader.long("Conn.received")?.max(0) as u64,
+            input: read_bytes(reader, "Conn.input")?,
+            output: read_bytes(reader, "Conn.output")?,
+            core: read_bytes(reader, "Conn.core")?,
         })
     }
 }

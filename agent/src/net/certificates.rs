@@ -17,12 +17,12 @@ use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
 /// Time between two checks of the files, in ms.
-const LOOK_EVERY_MS: i64 = 10_000;
+const CHECK_INTERVAL_MS: i64 = 10_000;
 const DAY_S: i64 = 86_400;
 /// A warning is logged this many days before a certificate expires.
 const WARNING_DAYS: [i64; 5] = [1, 3, 7, 14, 30];
 /// Certificates of other servers whose expiry is watched. Further ones are not.
-const OTHERS_MAX: usize = 256;
+const PEERS_MAX: usize = 256;
 
 /// When a certificate or revocation list expires, and which warning was logged last.
 #[derive(Debug)]
@@ -39,10 +39,17 @@ impl Expiry {
 
     /// The last day and the days that are left, when another line is due.
     fn take_due(&mut self) -> Option<(String, i64)> {
-        let left = days_left(self.at_s, now_s());
-        let step = [-1].into_iter().chain(WARNING_DAYS).find(|days| left <= *days);
-        self.warned_days = step.filter(|step| *step < self.warned_days)?;
-        Some((certificate::day(self.at_s), left))
+        let remaining_days = days_left(self.at_s, now_s());
+        let threshold = if remaining_days < 0 {
+            -1
+        } else {
+            WARNING_DAYS.into_iter().find(|days| remaining_days <= *days)?
+        };
+        if threshold >= self.warned_days {
+            return None;
+        }
+        self.warned_days = threshold;
+        Some((certificate::day(self.at_s), remaining_days))
     }
 }
 
@@ -88,8 +95,8 @@ impl InUse {
     /// When they cannot be used.
     pub fn open(stores: &Stores) -> Result<InUse, Fault> {
         let (server, client, opened) = if stores.family == quorum::FAMILY {
-            let (ends, opened) = quorum::open(stores)?;
-            (ends.server, Some(ends.client), opened)
+            let (configs, opened) = quorum::open(stores)?;
+            (configs.server, Some(configs.client), opened)
         } else {
             let (server, opened) = secure::open(stores)?;
             (server, None, opened)
@@ -109,15 +116,20 @@ impl InUse {
 
     /// The same for a port with HTTPS.
     pub fn for_http(port: &HttpPort) -> Option<InUse> {
-        let (stores, (server, expires_s)) = port.stores.clone().zip(port.opened.clone())?;
+        let stores = port.stores.clone()?;
+        let (server, expires_s) = port.opened.clone()?;
         Some(InUse { stores, server, client: None, expires_s })
     }
 
     /// The certificates between servers that the settings have opened, if they have.
     pub fn between_servers(tls: &QuorumTls) -> Option<InUse> {
-        let (ends, expires_s) = tls.opened.clone()?;
-        let (server, client) = (ends.server, Some(ends.client));
-        Some(InUse { stores: tls.stores.clone(), server, client, expires_s })
+        let (configs, expires_s) = tls.opened.clone()?;
+        Some(InUse {
+            stores: tls.stores.clone(),
+            server: configs.server,
+            client: Some(configs.client),
+            expires_s,
+        })
     }
 
     /// Records handshakes and expiry times in `stats`.
@@ -146,7 +158,7 @@ impl Certificates {
         in_use.count_by(&stats);
         let stamps = in_use.stores.stamps();
         let helper = Pool::new("certificates", 1, wake);
-        let mut new = Certificates {
+        let mut watcher = Certificates {
             in_use,
             stamps,
             helper,
@@ -155,8 +167,8 @@ impl Certificates {
             revoked: None,
             others: BTreeMap::new(),
         };
-        new.watch_own();
-        new
+        watcher.watch_own();
+        watcher
     }
 
     /// The certificates for new connections.
@@ -174,13 +186,18 @@ impl Certificates {
     /// # Errors
     /// When that is another certificate which has expired: the old ones stay in use.
     pub fn replace(&mut self, mut in_use: InUse) -> Result<(), String> {
-        let is_other = in_use.expires_s != self.in_use.expires_s;
-        if let Some(at_s) = in_use.expires_s.filter(|at_s| is_other && *at_s < now_s()) {
-            let (file, day) = (in_use.stores.shown(), certificate::day(at_s));
+        let has_changed = in_use.expires_s != self.in_use.expires_s;
+        if let Some(at_s) = in_use.expires_s
+            && has_changed
+            && at_s < now_s()
+        {
+            let file = in_use.stores.shown();
+            let day = certificate::day(at_s);
             let reason = format!("{file} is not taken: it expired on {day}; issue a new one");
             self.refuse(&reason);
             return Err(reason);
         }
+
         in_use.count_by(self.in_use.server.stats());
         in_use.server.stats().count_reload(true);
         let stamps = in_use.stores.stamps();
@@ -211,7 +228,7 @@ impl Certificates {
         self.in_use.server.stats().note_peer(hosts, info.not_after);
         let is_new = match self.others.get(&name) {
             Some(known) => known.at_s != info.not_after,
-            None => self.others.len() < OTHERS_MAX,
+            None => self.others.len() < PEERS_MAX,
         };
         if is_new {
             self.others.insert(name, Expiry::new(info.not_after));
@@ -222,19 +239,23 @@ impl Certificates {
     /// Checks the files when that is due. Returns new certificates, if there are any.
     pub fn look(&mut self, now_ms: i64) -> Option<&InUse> {
         if now_ms >= self.due_ms {
-            self.due_ms = now_ms + LOOK_EVERY_MS;
+            self.due_ms = now_ms + CHECK_INTERVAL_MS;
             self.log_expiry();
-            let (stores, before) = (self.in_use.stores.clone(), self.stamps.clone());
-            if let Err(error) = self.helper.run(move || look(&stores, &before)) {
+            let stores = self.in_use.stores.clone();
+            let previous_stamps = self.stamps.clone();
+            if let Err(error) =
+                self.helper.run(move || reload_if_changed(&stores, &previous_stamps))
+            {
                 log::error!("certificates: not_looked_at error=\"{error}\"");
             }
         }
+
         match self.helper.next_result()? {
             Look::Same => None,
             Look::New(stamps, in_use) => {
-                let is_taken = self.replace(*in_use).is_ok();
+                let is_replaced = self.replace(*in_use).is_ok();
                 self.stamps = stamps;
-                is_taken.then_some(&self.in_use)
+                is_replaced.then_some(&self.in_use)
             }
             Look::Refused(stamps, fault) => {
                 if !fault.may_pass {
@@ -248,13 +269,13 @@ impl Certificates {
 
     /// Logs the certificates that expire soon or have expired.
     fn log_expiry(&mut self) {
-        if let Some((day, left)) = self.own.as_mut().and_then(Expiry::take_due) {
+        if let Some((day, remaining_days)) = self.own.as_mut().and_then(Expiry::take_due) {
             let file = self.in_use.stores.shown();
-            match left {
+            match remaining_days {
                 ..0 => log::error!(
                     "certificates: expired on={day} file={file} (the other side refuses it)"
                 ),
-                _ => log::warn!("certificates: expires on={day} days={left} file={file}"),
+                _ => log::warn!("certificates: expires on={day} days={remaining_days} file={file}"),
             }
         }
         if let Some((day, ..0)) = self.revoked.as_mut().and_then(Expiry::take_due) {
@@ -264,18 +285,18 @@ impl Certificates {
             );
         }
         for (name, expiry) in &mut self.others {
-            if let Some((day, left)) = expiry.take_due() {
+            if let Some((day, remaining_days)) = expiry.take_due() {
                 log::warn!(
-                    "certificates: peer_expires on={day} days={left} certificate={name:?} (as shown when it last connected)"
+                    "certificates: peer_expires on={day} days={remaining_days} certificate={name:?} (as shown when it last connected)"
                 );
             }
         }
     }
 }
 
-fn look(stores: &Stores, before: &[Stamp]) -> Look {
+fn reload_if_changed(stores: &Stores, previous_stamps: &[Stamp]) -> Look {
     let stamps = stores.stamps();
-    if stamps == before {
+    if stamps == previous_stamps {
         return Look::Same;
     }
     match InUse::open(stores) {

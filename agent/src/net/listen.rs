@@ -61,9 +61,10 @@ impl Listener {
         if adds_ipv6 {
             address.set_ip(Ipv6Addr::UNSPECIFIED.into());
         }
-        let everywhere = address.ip() == Ipv6Addr::UNSPECIFIED;
+
+        let all_interfaces = address.ip() == Ipv6Addr::UNSPECIFIED;
         let fd = match open(address, backlog) {
-            Err(nix::Error::EAFNOSUPPORT | nix::Error::EADDRNOTAVAIL) if everywhere => {
+            Err(nix::Error::EAFNOSUPPORT | nix::Error::EADDRNOTAVAIL) if all_interfaces => {
                 open(all_ipv4, backlog)?
             }
             Err(error) if adds_ipv6 => {
@@ -73,6 +74,7 @@ impl Listener {
             }
             other => other?,
         };
+
         let socket = TcpListener::from_std(std::net::TcpListener::from(fd));
         let address = socket.local_addr()?;
         Ok(Listener {
@@ -92,7 +94,7 @@ impl Listener {
     /// An error of the operating system.
     pub fn passed(fd: OwnedFd, backlog: Option<Option<i32>>) -> io::Result<Listener> {
         if let Some(backlog) = backlog {
-            listen(&fd, queue(backlog))?;
+            listen(&fd, accept_backlog(backlog))?;
         }
         let socket = std::net::TcpListener::from(fd);
         socket.set_nonblocking(true)?;
@@ -111,7 +113,10 @@ impl Listener {
     /// Its descriptor, if it is open and no socket unit holds it anyway: for the service manager to
     /// keep.
     pub fn own_fd(&self) -> Option<BorrowedFd<'_>> {
-        self.socket.as_ref().filter(|_| self.own).map(|socket| socket.as_fd())
+        if !self.own {
+            return None;
+        }
+        self.socket.as_ref().map(|socket| socket.as_fd())
     }
 
     /// Where it listens, with the port that the kernel chose if 0 was asked for.
@@ -200,15 +205,15 @@ impl Listener {
                     let ip = peer.ip().to_canonical();
                     return Ok(Some((socket, SocketAddr::new(ip, peer.port()))));
                 }
-                Err(e) if e.kind() == ErrorKind::WouldBlock => {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.ready = false;
                     return Ok(None);
                 }
-                Err(e) if passes(&e) && attempts < ATTEMPTS_MAX => attempts += 1,
-                Err(e) => {
+                Err(error) if is_transient(&error) && attempts < ATTEMPTS_MAX => attempts += 1,
+                Err(error) => {
                     self.resume_ms = now_ms + ACCEPT_PAUSE_MS;
-                    let told = std::mem::replace(&mut self.failing, true);
-                    return if told { Ok(None) } else { Err(e) };
+                    let was_reported = std::mem::replace(&mut self.failing, true);
+                    return if was_reported { Ok(None) } else { Err(error) };
                 }
             }
         }
@@ -221,7 +226,7 @@ pub fn has_ipv6() -> bool {
 }
 
 /// Whether an error of `accept` is transient.
-fn passes(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted)
 }
 
@@ -237,13 +242,13 @@ fn open(address: SocketAddr, backlog: Option<i32>) -> nix::Result<OwnedFd> {
         setsockopt(&fd, sockopt::Ipv6V6Only, &!address.ip().is_unspecified())?;
     }
     bind(fd.as_raw_fd(), &SockaddrStorage::from(address))?;
-    listen(&fd, queue(backlog))?;
+    listen(&fd, accept_backlog(backlog))?;
     Ok(fd)
 }
 
 /// The length of an accept queue. The kernel caps it at net.core.somaxconn; nix accepts no number
 /// above the usual value of that, only "the maximum".
-fn queue(backlog: Option<i32>) -> Backlog {
+fn accept_backlog(backlog: Option<i32>) -> Backlog {
     Backlog::new(backlog.unwrap_or(libc::SOMAXCONN)).unwrap_or(Backlog::MAXALLOWABLE)
 }
 
@@ -284,10 +289,10 @@ mod tests {
         let _early = std::net::TcpStream::connect(old).unwrap();
         let (_accepted, _) = listener.accept(0).unwrap().unwrap();
         // The same port on all addresses is taken by the old socket until that is closed.
-        let everywhere = SocketAddr::new("0.0.0.0".parse().unwrap(), old.port());
+        let all_interfaces = SocketAddr::new("0.0.0.0".parse().unwrap(), old.port());
         let poll = mio::Poll::new().unwrap();
-        listener.move_to(everywhere, None, poll.registry()).unwrap();
-        assert_eq!(listener.address(), everywhere);
+        listener.move_to(all_interfaces, None, poll.registry()).unwrap();
+        assert_eq!(listener.address(), all_interfaces);
         let _late = std::net::TcpStream::connect(old).unwrap();
         assert!(listener.accept(0).unwrap().is_some());
         let taken = Listener::bind("127.0.0.1:0".parse().unwrap(), None).unwrap();
@@ -299,7 +304,7 @@ mod tests {
     fn a_queue_may_be_longer_than_the_kernel_allows() {
         let listener = Listener::bind("127.0.0.1:0".parse().unwrap(), Some(1 << 20)).unwrap();
         let _client = std::net::TcpStream::connect(listener.address()).unwrap();
-        assert_eq!(queue(Some(50)), Backlog::new(50).unwrap());
+        assert_eq!(accept_backlog(Some(50)), Backlog::new(50).unwrap());
     }
 
     #[test]

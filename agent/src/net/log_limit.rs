@@ -8,19 +8,19 @@ use std::net::{IpAddr, SocketAddr};
 use log::Level;
 
 /// Time between two equal lines about a host, in ms.
-const PAUSE_MS: i64 = 60_000;
+const INTERVAL_MS: i64 = 60_000;
 /// Client addresses that are logged in a minute at most.
 const CLIENTS_MAX: usize = 1024;
 
 /// A host, and a text about it.
-type Line = (IpAddr, String);
+type MessageKey = (IpAddr, String);
 
 /// The lines of the last minute.
 #[derive(Debug)]
 pub struct LogLimit {
-    recent: HashSet<Line>,
+    recent: HashSet<MessageKey>,
     /// The same lines with their times, oldest first, so that a flood of refusals causes no search.
-    logged_ms: VecDeque<(Line, i64)>,
+    logged_ms: VecDeque<(MessageKey, i64)>,
     lines_max: usize,
 }
 
@@ -38,11 +38,12 @@ impl LogLimit {
     /// Whether a line with this text about this host may be logged now.
     pub fn is_due(&mut self, host: IpAddr, text: &str, now_ms: i64) -> bool {
         while let Some((line, at_ms)) = self.logged_ms.front()
-            && now_ms - at_ms >= PAUSE_MS
+            && now_ms - at_ms >= INTERVAL_MS
         {
             self.recent.remove(line);
             self.logged_ms.pop_front();
         }
+
         if self.recent.len() >= self.lines_max {
             return false;
         }
@@ -72,13 +73,15 @@ mod tests {
 
     #[test]
     fn a_line_about_a_host_comes_once_a_minute_and_many_hosts_fill_no_log() {
-        let (mut lines, host) = (LogLimit::new(64), IpAddr::from([10, 0, 0, 1]));
-        let due = [0, 59_999, 60_000].map(|now_ms| lines.is_due(host, "a", now_ms));
+        let mut limit = LogLimit::new(64);
+        let host = IpAddr::from([10, 0, 0, 1]);
+        let due = [0, 59_999, 60_000].map(|now_ms| limit.is_due(host, "a", now_ms));
         assert_eq!(due, [true, false, true]);
-        assert!(lines.is_due(host, "b", 60_000), "another reason is logged at once");
-        let more = (0..1000).filter(|at| lines.is_due(host, &at.to_string(), 60_001)).count();
+        assert!(limit.is_due(host, "b", 60_000), "another reason is logged at once");
+        let more = (0..1000).filter(|index| limit.is_due(host, &index.to_string(), 60_001)).count();
         assert_eq!(more, 62);
-        let later = (0..1000).filter(|at| lines.is_due(host, &at.to_string(), 120_000)).count();
+        let later =
+            (0..1000).filter(|index| limit.is_due(host, &index.to_string(), 120_000)).count();
         assert_eq!(later, 2, "only the lines that are a minute old make room");
     }
 }

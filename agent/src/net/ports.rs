@@ -61,7 +61,7 @@ impl Ports {
     /// When accepting resumes after a pause.
     pub fn deadline_ms(&self) -> Option<i64> {
         let secure = self.secure.as_ref().and_then(Listener::deadline_ms);
-        self.main.deadline_ms().into_iter().chain(secure).min()
+        [self.main.deadline_ms(), secure].into_iter().flatten().min()
     }
 
     /// The next client, if there is one.
@@ -92,6 +92,6 @@ impl Ports {
     /// The sockets that the service manager may keep, as [`Listener::own_fd`].
     pub fn own_fds(&self) -> Vec<BorrowedFd<'_>> {
         let secure = self.secure.as_ref().and_then(Listener::own_fd);
-        self.main.own_fd().into_iter().chain(secure).collect()
+        [self.main.own_fd(), secure].into_iter().flatten().collect()
     }
 }

@@ -14,11 +14,11 @@ const THREADS: usize = 3;
 /// A host, by name or address, and a port.
 pub type HostPort = (String, u16);
 
-type Found<K> = (K, Vec<SocketAddr>);
+type LookupResult<K> = (K, Vec<SocketAddr>);
 
 /// Looks up names. The key `K` identifies a lookup.
 #[derive(Debug)]
-pub struct Resolver<K: Send + 'static>(Pool<Found<K>>);
+pub struct Resolver<K: Send + 'static>(Pool<LookupResult<K>>);
 
 /// The addresses themselves, when none of them is a name.
 pub fn literals(names: &[(String, u16)]) -> Option<Vec<SocketAddr>> {
@@ -32,15 +32,15 @@ pub fn literals(names: &[(String, u16)]) -> Option<Vec<SocketAddr>> {
 /// All addresses of all names, each once, in their order; of each name IPv4 first. Waits for the system's
 /// resolver.
 pub fn look_up(names: &[(String, u16)]) -> Vec<SocketAddr> {
-    let mut all: Vec<SocketAddr> = Vec::new();
+    let mut addresses: Vec<SocketAddr> = Vec::new();
     for (host, port) in names {
         for address in hosts::look_up(host, *port) {
-            if !all.contains(&address) {
-                all.push(address);
+            if !addresses.contains(&address) {
+                addresses.push(address);
             }
         }
     }
-    all
+    addresses
 }
 
 impl<K: Send + 'static> Resolver<K> {
@@ -59,7 +59,7 @@ impl<K: Send + 'static> Resolver<K> {
 
     /// The next result; it has no address when the name does not exist.
     #[inline]
-    pub fn next_found(&mut self) -> Option<Found<K>> {
+    pub fn next_found(&mut self) -> Option<LookupResult<K>> {
         self.0.next_result()
     }
 }

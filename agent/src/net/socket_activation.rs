@@ -54,15 +54,15 @@ impl PassedSockets {
     /// # Errors
     /// One line with the remedy, when a descriptor is invalid.
     pub fn take() -> Result<PassedSockets, String> {
-        let all = sys::listen_fds::take();
-        PassedSockets::new(
-            all.map_err(|error| format!("LISTEN_FDS: {error}; leave these variables alone"))?,
-        )
+        let descriptors = sys::listen_fds::take().map_err(|error| {
+            format!("LISTEN_FDS: {error}; only the service manager should set this variable")
+        })?;
+        PassedSockets::new(descriptors)
     }
 
-    fn new(all: Vec<(String, OwnedFd)>) -> Result<PassedSockets, String> {
+    fn new(descriptors: Vec<(String, OwnedFd)>) -> Result<PassedSockets, String> {
         let mut passed = PassedSockets::default();
-        for (name, fd) in all {
+        for (name, fd) in descriptors {
             let kept = name.strip_prefix(KEPT);
             let base = kept.unwrap_or(&name);
             if [CONNECTION, STATE].contains(&base) {
@@ -70,16 +70,18 @@ impl PassedSockets {
                 passed.handed_over.push((name, fd));
                 continue;
             }
+
             if ![CLIENT, SECURE, "quorum", "election"].contains(&base) {
                 return Err(format!(
                     "the service manager passes a socket with the name {name:?}, which has no use \
                      here; set FileDescriptorName= in its unit to client, secure, quorum or election"
                 ));
             }
+
             if kept.is_some() {
                 passed.kept.push(name.clone());
             }
-            if !listens(&fd) {
+            if !is_listening(&fd) {
                 if kept.is_some() {
                     // A start has shut it down, and has failed before it could give it back.
                     continue;
@@ -89,7 +91,7 @@ impl PassedSockets {
                      TCP port; use ListenStream= with a port, and Accept=no"
                 ));
             }
-            if name == CLIENT && passed.sockets.iter().any(|(other, _)| *other == name) {
+            if name == CLIENT && passed.sockets.iter().any(|(other_name, _)| *other_name == name) {
                 return Err(
                     "the service manager passes more than one socket with the name \"client\"; \
                             leave one ListenStream= in its unit"
@@ -141,18 +143,24 @@ impl PassedSockets {
         name: &str,
         wanted: SocketAddr,
     ) -> std::io::Result<Option<Listener>> {
-        let mut given = Vec::new();
-        for (at, (other, _)) in self.sockets.iter().enumerate() {
-            if other == name {
-                given.push(at);
+        let mut candidates = Vec::new();
+        for (index, (other_name, _)) in self.sockets.iter().enumerate() {
+            if other_name == name {
+                candidates.push(index);
             }
         }
+
         // The one that fits, if several are passed; else the first.
-        let fits = |at: &&usize| address_of(&self.sockets[**at].1).is_some_and(|a| same(a, wanted));
-        let Some(at) = given.iter().find(fits).or(given.first()) else { return Ok(None) };
-        let listener = Listener::passed(self.sockets.remove(*at).1, None)?;
+        let is_match = |index: &&usize| {
+            address_of(&self.sockets[**index].1)
+                .is_some_and(|address| is_same_address(address, wanted))
+        };
+        let Some(index) = candidates.iter().find(is_match).or(candidates.first()) else {
+            return Ok(None);
+        };
+        let listener = Listener::passed(self.sockets.remove(*index).1, None)?;
         let address = listener.address();
-        if wanted.port() != 0 && !same(address, wanted) {
+        if wanted.port() != 0 && !is_same_address(address, wanted) {
             log::warn!(
                 "{SOCKET_DIFFERS} name={name} address={address} settings={wanted} (the socket of the \
                  service manager is used; correct ListenStream= of its unit, or the settings)"
@@ -171,22 +179,23 @@ impl PassedSockets {
         wanted: SocketAddr,
         backlog: Option<i32>,
     ) -> std::io::Result<Listener> {
-        let fits = |(other, fd): &(String, OwnedFd)| {
-            other.strip_prefix(KEPT) == Some(name)
+        let is_match = |(other_name, fd): &(String, OwnedFd)| {
+            other_name.strip_prefix(KEPT) == Some(name)
                 && address_of(fd).is_some_and(|address| can_reuse(address, wanted))
         };
-        if let Some(at) = self.sockets.iter().position(fits) {
-            return Listener::passed(self.sockets.remove(at).1, Some(backlog));
+        if let Some(index) = self.sockets.iter().position(is_match) {
+            return Listener::passed(self.sockets.remove(index).1, Some(backlog));
         }
+
         // An unwanted kept socket may block the wanted address.
-        self.sockets.retain(|(other, fd)| {
-            let in_the_way = other.starts_with(KEPT)
-                && (other.strip_prefix(KEPT) == Some(name)
+        self.sockets.retain(|(other_name, fd)| {
+            let conflicts = other_name.starts_with(KEPT)
+                && (other_name.strip_prefix(KEPT) == Some(name)
                     || address_of(fd).is_some_and(|address| address.port() == wanted.port()));
-            if in_the_way {
+            if conflicts {
                 stop_listening(fd);
             }
-            !in_the_way
+            !conflicts
         });
         Listener::bind(wanted, backlog)
     }
@@ -220,28 +229,30 @@ fn stop_listening(fd: &OwnedFd) {
     let _ = shutdown(fd.as_raw_fd(), Shutdown::Both);
 }
 
-fn listens(fd: &OwnedFd) -> bool {
-    getsockopt(&fd.as_fd(), sockopt::AcceptConn).is_ok_and(|listens| listens)
+fn is_listening(fd: &OwnedFd) -> bool {
+    getsockopt(&fd.as_fd(), sockopt::AcceptConn).is_ok_and(|is_listening| is_listening)
         && address_of(fd).is_some()
 }
 
 fn address_of(fd: &OwnedFd) -> Option<SocketAddr> {
     use nix::sys::socket::{SockaddrStorage, getsockname};
     let address: SockaddrStorage = getsockname(fd.as_raw_fd()).ok()?;
-    let v4 = address.as_sockaddr_in().map(|a| SocketAddr::V4((*a).into()));
-    v4.or_else(|| address.as_sockaddr_in6().map(|a| SocketAddr::V6((*a).into())))
+    if let Some(ipv4) = address.as_sockaddr_in() {
+        return Some(SocketAddr::V4((*ipv4).into()));
+    }
+    address.as_sockaddr_in6().map(|ipv6| SocketAddr::V6((*ipv6).into()))
 }
 
 /// Whether a kept socket accepts the same clients as a new socket for `wanted` would.
 fn can_reuse(kept: SocketAddr, wanted: SocketAddr) -> bool {
     let changes_family = wanted.ip().is_unspecified() && kept.is_ipv6() != wanted.is_ipv6();
-    same(kept, wanted) && !(changes_family && has_ipv6())
+    is_same_address(kept, wanted) && !(changes_family && has_ipv6())
 }
 
 /// Whether two addresses are the same; 0.0.0.0 and [::] count as equal.
-fn same(a: SocketAddr, b: SocketAddr) -> bool {
-    let everywhere = a.ip().is_unspecified() && b.ip().is_unspecified();
-    a.port() == b.port() && (everywhere || a.ip().to_canonical() == b.ip().to_canonical())
+fn is_same_address(a: SocketAddr, b: SocketAddr) -> bool {
+    let wildcard = a.ip().is_unspecified() && b.ip().is_unspecified();
+    a.port() == b.port() && (wildcard || a.ip().to_canonical() == b.ip().to_canonical())
 }
 
 #[cfg(test)]
@@ -275,9 +286,9 @@ mod tests {
         let (name, fd) = kept_at(address);
         let held = fd.try_clone().unwrap();
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
-        let everywhere = SocketAddr::new("0.0.0.0".parse().unwrap(), address.port());
-        let mut listener = passed.client(everywhere, None).unwrap();
-        assert_eq!(listener.address(), everywhere);
+        let wildcard = SocketAddr::new("0.0.0.0".parse().unwrap(), address.port());
+        let mut listener = passed.client(wildcard, None).unwrap();
+        assert_eq!(listener.address(), wildcard);
         let _client = std::net::TcpStream::connect(address).unwrap();
         assert!(listener.accept(0).unwrap().is_some(), "nobody else takes it");
         drop(held);
@@ -289,7 +300,7 @@ mod tests {
         let copies = sockets.iter().map(|(name, fd, _)| (name.clone(), fd.try_clone().unwrap()));
         let mut passed = PassedSockets::new(copies.collect()).unwrap();
         assert_eq!(passed.close_kept(), 3);
-        assert_eq!(sockets.map(|(_, fd, _)| listens(&fd)), [false, false, false, true]);
+        assert_eq!(sockets.map(|(_, fd, _)| is_listening(&fd)), [false, false, false, true]);
     }
 
     #[test]
@@ -327,7 +338,8 @@ mod tests {
     #[test]
     fn a_kept_socket_that_a_failed_start_has_shut_down_is_given_back() {
         let (_reserved, old) = reserve_port();
-        let ((name, held), (_, _other_program, taken)) = (kept_at(old), listening(""));
+        let (name, held) = kept_at(old);
+        let (_, _other_program, taken) = listening("");
         let start = || PassedSockets::new(vec![(name.clone(), held.try_clone().unwrap())]).unwrap();
         for _ in 0..2 {
             let error = start().client(taken, None).unwrap_err();
@@ -344,8 +356,8 @@ mod tests {
         let refusal = PassedSockets::new(vec![("zk-agent.socket".to_owned(), fd)]).unwrap_err();
         assert!(refusal.contains("FileDescriptorName="), "{refusal}");
         let (name, fd, _) = listening("client");
-        let (again, other, _) = listening("client");
-        let refusal = PassedSockets::new(vec![(name, fd), (again, other)]).unwrap_err();
+        let (second_name, second_fd, _) = listening("client");
+        let refusal = PassedSockets::new(vec![(name, fd), (second_name, second_fd)]).unwrap_err();
         assert!(refusal.contains("more than one"), "{refusal}");
         let file: OwnedFd = std::fs::File::open("/dev/null").unwrap().into();
         let refusal = PassedSockets::new(vec![("client".to_owned(), file)]).unwrap_err();

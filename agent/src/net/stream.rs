@@ -23,7 +23,7 @@ pub type Shaken = (Box<TlsStream>, Result<bool, Error>);
 #[derive(Debug)]
 pub struct Stream {
     socket: TcpStream,
-    sealed: Option<Box<TlsStream>>,
+    tls: Option<Box<TlsStream>>,
 }
 
 /// What the edge-triggered poll has reported of a socket, and in which queues of its table the
@@ -72,7 +72,7 @@ impl Stream {
         if keepalive {
             let _ = setsockopt(&socket, sockopt::KeepAlive, &true);
         }
-        Stream { socket, sealed: None }
+        Stream { socket, tls: None }
     }
 
     /// Peeks whether the other side begins with TLS; `None` when it has sent nothing yet.
@@ -84,10 +84,12 @@ impl Stream {
         match self.socket.peek(&mut first) {
             Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
             Ok(_) => Ok(Some(first[0] == TLS_FIRST_BYTE)),
-            Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {
+            Err(error)
+                if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) =>
+            {
                 Ok(None)
             }
-            Err(e) => Err(e),
+            Err(error) => Err(error),
         }
     }
 
@@ -102,16 +104,16 @@ impl Stream {
     }
 
     /// Puts TLS on the connection.
-    pub fn seal(&mut self, sealed: Box<TlsStream>) {
-        self.sealed = Some(sealed);
+    pub fn seal(&mut self, tls: Box<TlsStream>) {
+        self.tls = Some(tls);
     }
 
     /// Takes the TLS state out and returns the next handshake step, for a helper thread.
     pub fn take_handshake_step(&mut self) -> Option<impl FnOnce() -> Shaken + use<>> {
-        let mut sealed = self.sealed.take()?;
+        let mut tls = self.tls.take()?;
         Some(move || {
-            let result = sealed.shake();
-            (sealed, result)
+            let result = tls.shake();
+            (tls, result)
         })
     }
 
@@ -122,12 +124,12 @@ impl Stream {
 
     /// The socket and the TLS state.
     pub fn parts(&mut self) -> (&mut TcpStream, Option<&mut TlsStream>) {
-        (&mut self.socket, self.sealed.as_deref_mut())
+        (&mut self.socket, self.tls.as_deref_mut())
     }
 
     /// The connection's TLS, if it has one.
     pub fn sealed(&self) -> Option<&TlsStream> {
-        self.sealed.as_deref()
+        self.tls.as_deref()
     }
 
     /// Reads once. Returns 0 at the end of the stream, and `None` when there is nothing to read.
@@ -135,26 +137,26 @@ impl Stream {
     /// # Errors
     /// When the connection is broken.
     #[inline]
-    pub fn read(&mut self, into: &mut [u8], ready: &mut Readiness) -> io::Result<Option<usize>> {
+    pub fn read(&mut self, buffer: &mut [u8], ready: &mut Readiness) -> io::Result<Option<usize>> {
         loop {
-            let read = match &mut self.sealed {
-                None => self.socket.read(into).map(|count| (count, count == into.len())),
-                Some(sealed) => (sealed.read(&mut self.socket, into))
-                    .map(|count| (count, sealed.has_more() || !sealed.is_drained())),
+            let read = match &mut self.tls {
+                None => self.socket.read(buffer).map(|count| (count, count == buffer.len())),
+                Some(tls) => (tls.read(&mut self.socket, buffer))
+                    .map(|count| (count, tls.has_more() || !tls.is_drained())),
             };
             match read {
-                Ok((count, more)) => {
+                Ok((count, has_more)) => {
                     // A short read has emptied the socket, and later bytes cause a new event. An end
                     // of the stream that came with this event causes none.
-                    ready.readable &= more || ready.hung_up;
+                    ready.readable &= has_more || ready.hung_up;
                     return Ok(Some(count));
                 }
-                Err(e) if e.kind() == ErrorKind::WouldBlock => {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     ready.readable = false;
                     return Ok(None);
                 }
-                Err(e) if e.kind() == ErrorKind::Interrupted => {}
-                Err(e) => return Err(e),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
             }
         }
     }
@@ -162,19 +164,20 @@ impl Stream {
     /// As [`Stream::write`], for the frames of a client: with TLS each one ends its record.
     #[inline]
     pub fn write_frames(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match &mut self.sealed {
+        match &mut self.tls {
             None => self.write(bytes),
-            Some(sealed) => sealed
+            Some(tls) => tls
                 .write_frames(&mut self.socket, bytes)
-                .inspect_err(|error| self.explain(error)),
+                .inspect_err(|error| self.log_write_error(error)),
         }
     }
 
     /// Logs the one failure of a write that is not the other side's or the network's.
-    fn explain(&self, error: &io::Error) {
+    fn log_write_error(&self, error: &io::Error) {
         let cause = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
         if let Some(cause) = cause.filter(|cause| cause.has_used_up_keys()) {
-            let peer = self.socket.peer_addr().map_or("unknown".to_owned(), |it| it.to_string());
+            let peer =
+                self.socket.peer_addr().map_or("unknown".to_owned(), |address| address.to_string());
             log::warn!("net: tls_limit_reached peer={peer} reason=\"{cause}\"");
         }
     }
@@ -182,7 +185,7 @@ impl Stream {
     /// Whether [`Stream::flush`] has something to write.
     #[inline]
     pub fn owes(&self) -> bool {
-        self.sealed.as_ref().is_some_and(|sealed| sealed.owed() > 0)
+        self.tls.as_ref().is_some_and(|tls| tls.owed() > 0)
     }
 
     /// Prepares the close of a client's socket. `is_orderly`: its last reply must reach it.
@@ -201,10 +204,10 @@ impl Stream {
 
     /// Sends TLS's close_notify, before the socket is closed.
     pub fn end(&mut self) {
-        if let Some(sealed) = &mut self.sealed {
-            sealed.end();
+        if let Some(tls) = &mut self.tls {
+            tls.end();
             // It is omitted when the socket is full.
-            let _ = sealed.flush(&mut self.socket);
+            let _ = tls.flush(&mut self.socket);
         }
     }
 }
@@ -220,30 +223,32 @@ impl Write for Stream {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
-            let written = match &mut self.sealed {
+            let written = match &mut self.tls {
                 None => self.socket.write(bytes),
-                Some(sealed) => sealed.write(&mut self.socket, bytes),
+                Some(tls) => tls.write(&mut self.socket, bytes),
             };
             match written {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                written => return written.inspect_err(|error| self.explain(error)),
+                written => return written.inspect_err(|error| self.log_write_error(error)),
             }
         }
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        match self.sealed {
+        match self.tls {
             None => self.socket.write_vectored(slices),
-            Some(_) => self.write(slices.iter().find(|s| !s.is_empty()).map_or(&[], |s| s)),
+            Some(_) => {
+                self.write(slices.iter().find(|slice| !slice.is_empty()).map_or(&[], |slice| slice))
+            }
         }
     }
 
     /// Writes what TLS still has to send: encrypted bytes that the socket did not take, and its own messages.
     #[inline]
     fn flush(&mut self) -> io::Result<()> {
-        match &mut self.sealed {
+        match &mut self.tls {
             None => Ok(()),
-            Some(sealed) => sealed.flush(&mut self.socket),
+            Some(tls) => tls.flush(&mut self.socket),
         }
     }
 }

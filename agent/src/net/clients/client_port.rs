@@ -121,8 +121,8 @@ impl Framing {
         if self.skip > 0 {
             return (Item::Wait(1), skipped);
         }
-        let (item, used) = self.next(&bytes[skipped..], length_max);
-        (item, skipped + used)
+        let (item, consumed) = self.next(&bytes[skipped..], length_max);
+        (item, skipped + consumed)
     }
 
     #[cold]
@@ -234,7 +234,8 @@ mod tests {
                 let length = [0, 1, 5, 99, 100, 101, 150][random() % 7];
                 stream.extend(frame(length as i32, &vec![random() as u8; length]));
             }
-            let (whole, pieces) = (frames(&stream, stream.len()), frames(&stream, 1));
+            let whole = frames(&stream, stream.len());
+            let pieces = frames(&stream, 1);
             assert_eq!(whole, pieces);
             assert!(!whole.is_empty());
         }
@@ -242,16 +243,18 @@ mod tests {
 
     /// The bodies of all frames, and the first 8 bytes of the oversized ones.
     fn frames(stream: &[u8], step: usize) -> Vec<Vec<u8>> {
-        let (mut framing, mut out) = (greeted(), Vec::new());
-        let (mut start, mut end) = (0, 0);
+        let mut framing = greeted();
+        let mut bodies = Vec::new();
+        let mut start = 0;
+        let mut end = 0;
         while end < stream.len() {
             end = (end + step).min(stream.len());
             loop {
-                let (item, used) = framing.next(&stream[start..end], MAX);
-                start += used;
+                let (item, consumed) = framing.next(&stream[start..end], MAX);
+                start += consumed;
                 match item {
-                    Item::Frame(body) => out.push(body.to_vec()),
-                    Item::Oversized(head, _) => out.push(head[..OVERSIZED_HEAD_BYTES].to_vec()),
+                    Item::Frame(body) => bodies.push(body.to_vec()),
+                    Item::Oversized(head, _) => bodies.push(head[..OVERSIZED_HEAD_BYTES].to_vec()),
                     Item::Wait(missing) => {
                         assert!(missing > 0);
                         break;
@@ -260,7 +263,7 @@ mod tests {
                 }
             }
         }
-        out
+        bodies
     }
 
     #[test]

@@ -28,6 +28,7 @@ impl Clients {
         if conn.pause.is_closing() {
             return;
         }
+
         conn.pause.insert(PauseReason::Closing);
         let is_sent = conn.queue.is_empty() && !conn.place.owes() && !conn.io.blocked;
         // Only its thread knows whether a handed-off socket is full.
@@ -36,6 +37,7 @@ impl Clients {
             let generation = conn.generation;
             self.deadlines.push_back((deadline, slot, generation));
         }
+
         // A server that loses its leader closes all clients, which takes several turns.
         self.make_dirty(slot);
     }
@@ -63,9 +65,12 @@ impl Clients {
                 let buffer = self.shared.last_mut().map_or(&mut [][..], Vec::as_mut_slice);
                 stream.leave(conn.pause.is_closing(), buffer, &mut conn.io);
             }
-            (Place::Thread(_), Some(threads)) => _ = threads.order(slot, Order::Drop),
+            (Place::Thread(_), Some(threads)) => {
+                threads.order(slot, Order::Drop);
+            }
             (Place::Thread(_), None) => unreachable!("slot {slot} is handed off without a thread"),
         }
+
         self.forget_handshake(&conn);
         self.input_bytes -= conn.partial.len();
         self.output_bytes -= conn.queue.len();
@@ -107,11 +112,12 @@ impl Clients {
             self.deadlines.pop_front();
             let Some(conn) = self.get(slot) else { continue };
             // The deadline of the handshake may come while the connection closes.
-            let late = match conn.pause.is_closing() {
-                true => deadline >= conn.flush_until_ms,
-                false => !conn.framing.is_greeted(),
+            let is_overdue = if conn.pause.is_closing() {
+                deadline >= conn.flush_until_ms
+            } else {
+                !conn.framing.is_greeted()
             };
-            if conn.generation == generation && late {
+            if conn.generation == generation && is_overdue {
                 if !conn.pause.is_closing() {
                     self.counters.handshake_late += 1;
                     let reason = "it has asked for no session within nio.sessionlessCnxnTimeout";
@@ -126,6 +132,6 @@ impl Clients {
     /// `Now::mono_ms`.
     pub fn deadline_ms(&self) -> Option<i64> {
         let expiry = self.deadlines.front().map(|&(deadline, ..)| deadline);
-        expiry.into_iter().chain(self.held.deadline_ms()).chain(self.budget.deadline_ms()).min()
+        [expiry, self.held.deadline_ms(), self.budget.deadline_ms()].into_iter().flatten().min()
     }
 }

@@ -67,9 +67,8 @@ impl HandedOff {
     /// For a stream that is about to be handed off.
     pub fn of(stream: &Stream) -> HandedOff {
         let certificate = stream.certificate().map(<[u8]>::to_vec);
-        let tls = stream
-            .sealed()
-            .map(|sealed| Box::new(Tls { protocol: sealed.protocol(), certificate }));
+        let tls =
+            stream.sealed().map(|tls| Box::new(Tls { protocol: tls.protocol(), certificate }));
         HandedOff { uncredited: 0, unsent: 0, tls }
     }
 }
@@ -99,7 +98,7 @@ impl Place {
     pub fn tls(&self) -> Option<&'static str> {
         match self {
             Place::Loop(stream) => {
-                stream.sealed().map(|sealed| if sealed.is_open() { sealed.protocol() } else { "" })
+                stream.sealed().map(|tls| if tls.is_open() { tls.protocol() } else { "" })
             }
             Place::Thread(handed_off) => handed_off.tls.as_ref().map(|tls| tls.protocol),
         }

@@ -65,7 +65,7 @@ pub struct Handshakes {
 impl Handshakes {
     /// No handshakes yet, with these certificates.
     pub fn new(secure: &SecureSettings, tls: Server, wake: &Wake) -> Handshakes {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         Handshakes {
             tls,
             ids: secure.ids.clone(),
@@ -75,7 +75,7 @@ impl Handshakes {
             shut: false,
             knocking: VecDeque::new(),
             origins: Origins::new(secure.stores.checks_hosts, wake),
-            helpers: Pool::new("handshakes", (processors - 1).clamp(1, THREADS_MAX), wake),
+            helpers: Pool::new("handshakes", (cpus - 1).clamp(1, THREADS_MAX), wake),
             opened: Vec::new(),
             log_limit: LogLimit::for_clients(),
         }
@@ -113,29 +113,32 @@ impl Clients {
     pub fn show_certificates(&mut self, new: &InUse) {
         if let Some(tls) = &mut self.tls {
             tls.tls = new.server.clone();
-            tls.origins.is_on = new.stores.checks_hosts;
+            tls.origins.is_enabled = new.stores.checks_hosts;
         }
     }
 
     /// Records whether the server serves clients.
-    pub fn set_served(&mut self, served: bool) {
+    pub fn set_served(&mut self, is_serving: bool) {
         if let Some(tls) = &mut self.tls {
-            tls.shut = tls.drops_early && !served;
+            tls.shut = tls.drops_early && !is_serving;
         }
     }
 
     /// Whether a client of such a port may begin its handshake; it is counted then.
     pub(super) fn admits_handshake(&mut self, kind: PortKind, peer: SocketAddr) -> bool {
-        let Some(tls) = self.tls.as_mut().filter(|_| kind != PortKind::Plain) else {
-            return kind == PortKind::Plain;
-        };
+        if kind == PortKind::Plain {
+            return true;
+        }
+        let Some(tls) = &mut self.tls else { return false };
         if tls.shut && kind == PortKind::Secure {
             self.refusals.add(peer, Cause::Unavailable, "this server has no quorum");
             return false;
         }
+
         let admitted = tls.shaking < tls.handshakes_max;
-        tls.shaking += usize::from(admitted);
-        if !admitted {
+        if admitted {
+            tls.shaking += 1;
+        } else {
             self.counters.handshakes_exceeded += 1;
             let reason = "netty.server.outstandingHandshake.limit handshakes are under way";
             self.refusals.add(peer, Cause::Connections, reason);
@@ -144,9 +147,9 @@ impl Clients {
     }
 
     /// Logs a client whose stream cannot be cut into frames, and answers one that speaks TLS.
-    pub fn refuse_stream(&mut self, slot: u32, why: BadLength, is_first: bool) {
-        let is_tls = is_first && why.is_tls();
-        self.note_refusal(slot, if is_tls { Cause::Tls } else { Cause::Malformed }, why);
+    pub fn refuse_stream(&mut self, slot: u32, error: BadLength, is_first: bool) {
+        let is_tls = is_first && error.is_tls();
+        self.note_refusal(slot, if is_tls { Cause::Tls } else { Cause::Malformed }, error);
         if is_tls {
             self.send_now(slot, &NO_TLS);
         }
@@ -173,12 +176,13 @@ impl Clients {
 
     /// Continues the handshakes whose helper is done, and some of those with new input.
     pub fn shake_hands(&mut self, now_ms: i64) {
-        while let Some(shaken) = self.tls.as_mut().and_then(|e| e.helpers.next_result()) {
-            self.take_back(shaken, now_ms);
+        while let Some(step_result) = self.tls.as_mut().and_then(|tls| tls.helpers.next_result()) {
+            self.take_back(step_result, now_ms);
         }
-        while let Some(verdict) = self.tls.as_mut().and_then(|e| e.origins.next_verdict()) {
+        while let Some(verdict) = self.tls.as_mut().and_then(|tls| tls.origins.next_verdict()) {
             self.decide(verdict, now_ms);
         }
+
         for _ in 0..STEPS_MAX {
             let tls = self.tls.as_mut().filter(|tls| tls.has_work());
             let Some(client) = tls.and_then(|tls| tls.knocking.pop_front()) else {
@@ -202,14 +206,22 @@ impl Clients {
             match stream.begins_with_tls() {
                 Ok(Some(true)) => conn.entry = Entry::Shaking,
                 Ok(Some(false)) => {
-                    self.counters.plain_local += u64::from(conn.peer.ip().is_loopback());
-                    self.counters.plain_remote += u64::from(!conn.peer.ip().is_loopback());
-                    return self.open(slot, None);
+                    if conn.peer.ip().is_loopback() {
+                        self.counters.plain_local += 1;
+                    } else {
+                        self.counters.plain_remote += 1;
+                    }
+                    self.open(slot, None);
+                    return;
                 }
                 Ok(None) => return,
-                Err(_) => return self.drop_now(slot),
+                Err(_) => {
+                    self.drop_now(slot);
+                    return;
+                }
             }
         }
+
         if conn.entry == Entry::Shaking {
             conn.entry = Entry::Queued;
             match stream.sealed() {
@@ -228,10 +240,11 @@ impl Clients {
         if stream.sealed().is_none() {
             stream.seal(Box::new(tls.tls.open_on_probation()));
         }
-        let (socket, Some(sealed)) = stream.parts() else { return };
-        let heard = sealed.flush(socket).and_then(|()| sealed.fetch(socket));
-        match heard {
-            Err(e) if e.kind() == ErrorKind::WouldBlock => {
+
+        let (socket, Some(tls_stream)) = stream.parts() else { return };
+        let received = tls_stream.flush(socket).and_then(|()| tls_stream.fetch(socket));
+        match received {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
                 conn.io.blocked = stream.owes();
             }
             Ok(1..) => self.compute(slot, now_ms),
@@ -255,18 +268,23 @@ impl Clients {
     }
 
     /// Takes the result of a handshake step from a helper.
-    fn take_back(&mut self, shaken: (u32, u32, Shaken), now_ms: i64) {
-        let (slot, generation, (sealed, result)) = shaken;
+    fn take_back(&mut self, step_result: (u32, u32, Shaken), now_ms: i64) {
+        let (slot, generation, (tls_stream, result)) = step_result;
         let Some(tls) = &mut self.tls else { return };
         let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
         let Some(stream) = conn.place.stream() else { return };
-        stream.seal(sealed);
+
+        stream.seal(tls_stream);
         conn.entry = Entry::Shaking;
         // Bytes that the socket does not accept now wait for a writable event.
         conn.io.blocked = stream.flush().is_err();
+
         let checked = match result {
-            Ok(false) => return self.knock(slot),
+            Ok(false) => {
+                self.knock(slot);
+                return;
+            }
             Ok(true) => tls.origins.check(slot, conn),
             Err(error) => Err(error.to_string()),
         };
@@ -282,10 +300,11 @@ impl Clients {
         let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
         let result = result.and_then(|()| tls.id_of(conn, now_ms));
-        if let Some((_, Some(sealed))) = conn.place.stream().map(Stream::parts) {
+        if let Some((_, Some(tls_stream))) = conn.place.stream().map(Stream::parts) {
             // A handshake that TLS itself has refused is counted already.
-            sealed.count_as(if result.is_ok() { Outcome::Ok } else { Outcome::Name });
+            tls_stream.count_as(if result.is_ok() { Outcome::Ok } else { Outcome::Name });
         }
+
         match result {
             Ok(id) => self.open(slot, id),
             Err(reason) => {

@@ -9,7 +9,7 @@ use crate::net::clients::io_thread::ClientId;
 use crate::net::clients::pause::PauseReason;
 
 /// Pause between two checks of these clients, in ms.
-const CHECK_MS: i64 = 100;
+const CHECK_INTERVAL_MS: i64 = 100;
 /// If no client was read for this long, in ms, the input of network threads is not known any more.
 const UNKNOWN_AFTER_MS: i64 = 1000;
 
@@ -51,32 +51,39 @@ impl Clients {
     /// `is_reading`: whether the loop reads clients in this turn.
     #[inline]
     pub fn take_unread(&mut self, now_ms: i64, is_reading: bool) -> Vec<u32> {
-        let held = &mut self.held;
-        held.declined_ms = held.declined_ms.or(Some(now_ms)).filter(|_| !is_reading);
-        if held.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
+        let monitor = &mut self.held;
+        if is_reading {
+            monitor.declined_ms = None;
+        } else if monitor.declined_ms.is_none() {
+            monitor.declined_ms = Some(now_ms);
+        }
+        if monitor.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
             return Vec::new();
         }
-        held.next_check_ms = now_ms + CHECK_MS;
-        let mut unread = self.check_held();
+
+        monitor.next_check_ms = now_ms + CHECK_INTERVAL_MS;
+        let mut alive = self.check_held();
         if let Some(since_ms) = self.held.declined_ms {
             let is_unknown = now_ms - since_ms >= UNKNOWN_AFTER_MS;
             let waiting = self.iter().filter(|(_, conn)| {
                 !conn.io.hung_up && (conn.has_work() || is_unknown && conn.place.is_handed_off())
             });
-            unread.extend(waiting.map(|(slot, _)| slot));
+            alive.extend(waiting.map(|(slot, _)| slot));
         }
-        unread
+        alive
     }
 
     fn check_held(&mut self) -> Vec<u32> {
-        let mut unread = Vec::new();
+        let mut alive = Vec::new();
         for client @ (slot, _) in std::mem::take(&mut self.held.clients) {
             let Some(conn) = find(&mut self.slots, client) else { continue };
-            let waits = !conn.pause.contains(PauseReason::OutputFull)
+            let has_waiting_input = !conn.pause.contains(PauseReason::OutputFull)
                 && !conn.is_served()
                 && (conn.io.readable || conn.backlog);
-            if (std::mem::take(&mut conn.liveness.was_active) || waits) && !conn.io.hung_up {
-                unread.push(slot);
+            if (std::mem::take(&mut conn.liveness.was_active) || has_waiting_input)
+                && !conn.io.hung_up
+            {
+                alive.push(slot);
             }
 
             conn.pause.on_liveness_check();
@@ -87,6 +94,6 @@ impl Clients {
             }
             self.make_ready(slot);
         }
-        unread
+        alive
     }
 }

@@ -37,7 +37,6 @@ const WAKER: Token = Token(usize::MAX);
 /// seat has no effect: the thread has reported the end of that socket.
 pub enum Order {
     /// Drive this socket. `readable`: TLS or the kernel may hold bytes that no event will announce.
-    #[allow(missing_docs)]
     Adopt { seat: u32, client: ClientId, stream: Stream, readable: bool },
     /// Send this many of the mail's bytes, which are whole frames.
     Send(u32, usize),
@@ -81,11 +80,11 @@ pub enum Report {
 /// What the loop and one thread share.
 pub struct Post {
     /// From the loop.
-    pub orders: Mailbox<Order>,
+    pub commands: Mailbox<Order>,
     /// To the loop.
     pub reports: Mailbox<Report>,
     /// Wakes the thread.
-    pub bell: Bell,
+    pub wakeup: Bell,
     /// Bytes of output that the loop has posted and that are neither sent nor discarded.
     pub unsent_bytes: AtomicUsize,
 }
@@ -105,8 +104,8 @@ struct Socket {
 
 /// The state of one thread.
 pub struct IoThread {
-    post: Arc<Post>,
-    loop_bell: Arc<Bell>,
+    channels: Arc<Post>,
+    loop_wakeup: Arc<Bell>,
     poll: Poll,
     seats: Vec<Option<Box<Socket>>>,
     /// The seats that have input, each with the connection that had it.
@@ -139,18 +138,18 @@ impl IoThread {
     /// When the system refuses a descriptor or the thread.
     pub fn start(
         name: String,
-        loop_bell: Arc<Bell>,
+        loop_wakeup: Arc<Bell>,
     ) -> io::Result<(Arc<Post>, JoinHandle<Returned>)> {
         let poll = Poll::new()?;
-        let post = Arc::new(Post {
-            orders: Mailbox::default(),
+        let channels = Arc::new(Post {
+            commands: Mailbox::default(),
             reports: Mailbox::default(),
-            bell: Bell::new(wake_of(Waker::new(poll.registry(), WAKER)?)),
+            wakeup: Bell::new(wake_of(Waker::new(poll.registry(), WAKER)?)),
             unsent_bytes: AtomicUsize::new(0),
         });
         let state = IoThread {
-            post: Arc::clone(&post),
-            loop_bell,
+            channels: Arc::clone(&channels),
+            loop_wakeup,
             poll,
             seats: Vec::new(),
             ready: VecDeque::new(),
@@ -163,39 +162,46 @@ impl IoThread {
             has_ended: false,
         };
         let builder = thread::Builder::new().name(name).stack_size(STACK_BYTES);
-        Ok((post, builder.spawn(move || state.run())?))
+        Ok((channels, builder.spawn(move || state.run())?))
     }
 
     fn run(mut self) -> Returned {
-        let (mut events, mut orders) = (Events::with_capacity(EVENTS_MAX), Mail::default());
+        let mut events = Events::with_capacity(EVENTS_MAX);
+        let mut commands = Mail::default();
         while !self.has_ended {
             self.wait(&mut events);
-            self.post.orders.take(&mut orders);
-            self.carry_out(&mut orders);
+            self.channels.commands.take(&mut commands);
+            self.carry_out(&mut commands);
             self.read_clients();
             self.report();
         }
-        self.seats.into_iter().flatten().map(|it| (it.client, it.stream, it.queue)).collect()
+        self.seats
+            .into_iter()
+            .flatten()
+            .map(|socket| (socket.client, socket.stream, socket.queue))
+            .collect()
     }
 
     fn may_read(&self) -> bool {
-        self.post.reports.size() + self.reports.size() < REPORTS_BYTES_MAX
+        self.channels.reports.size() + self.reports.size() < REPORTS_BYTES_MAX
     }
 
     /// Polls, and sleeps there if there is nothing to do.
     fn wait(&mut self, events: &mut Events) {
-        self.post.bell.set_asleep(true);
+        self.channels.wakeup.set_asleep(true);
         let wants_to_read = !self.ready.is_empty() || self.catch_up.is_some();
-        let has_work = self.post.orders.size() > 0 || (wants_to_read && self.may_read());
+        let has_work = self.channels.commands.size() > 0 || (wants_to_read && self.may_read());
         if has_work {
-            self.post.bell.set_asleep(false);
+            self.channels.wakeup.set_asleep(false);
         }
+
         let polled = self.poll.poll(events, has_work.then_some(Duration::ZERO));
-        self.post.bell.set_asleep(false);
+        self.channels.wakeup.set_asleep(false);
         if let Err(error) = polled {
             assert_eq!(error.kind(), ErrorKind::Interrupted, "a network thread's poll: {error}");
             return;
         }
+
         for event in events.iter().filter(|event| event.token() != WAKER) {
             let seat = event.token().0 as u32;
             let Some(socket) = self.socket(seat) else { continue };
@@ -222,16 +228,16 @@ impl IoThread {
         }
     }
 
-    fn carry_out(&mut self, orders: &mut Mail<Order>) {
-        let mut bytes = &orders.bytes[..];
-        for order in orders.items.drain(..) {
-            match order {
+    fn carry_out(&mut self, commands: &mut Mail<Order>) {
+        let mut bytes = &commands.bytes[..];
+        for command in commands.items.drain(..) {
+            match command {
                 Order::Adopt { seat, client, stream, readable } => {
                     self.adopt(seat, client, stream, readable);
                 }
                 Order::Send(seat, length) => {
-                    let frames;
-                    (frames, bytes) = bytes.split_at(length);
+                    let (frames, rest) = bytes.split_at(length);
+                    bytes = rest;
                     self.send(seat, frames);
                 }
                 Order::Credit(seat, count) => {
@@ -251,24 +257,29 @@ impl IoThread {
                         reset_on_close(socket.stream.socket());
                     }
                 }
-                Order::Drop(seat) => _ = self.remove(seat),
+                Order::Drop(seat) => {
+                    self.remove(seat);
+                }
                 Order::CatchUp => self.catch_up = Some(CatchUp::Polling),
                 Order::Stopping => {
                     // The last output may have left just before this order.
                     self.is_stopping = true;
-                    self.loop_bell.ring();
+                    self.loop_wakeup.ring();
                 }
                 Order::End => self.has_ended = true,
             }
         }
-        orders.clear();
+        commands.clear();
     }
 
     fn adopt(&mut self, seat: u32, client: ClientId, mut stream: Stream, readable: bool) {
-        let (token, both) = (Token(seat as usize), Interest::READABLE | Interest::WRITABLE);
-        if self.poll.registry().register(stream.socket(), token, both).is_err() {
-            return self.reports.items.push(Report::Gone(client));
+        let token = Token(seat as usize);
+        let interests = Interest::READABLE | Interest::WRITABLE;
+        if self.poll.registry().register(stream.socket(), token, interests).is_err() {
+            self.reports.items.push(Report::Gone(client));
+            return;
         }
+
         if self.seats.len() <= seat as usize {
             self.seats.resize_with(seat as usize + 1, || None);
         }
@@ -294,6 +305,7 @@ impl IoThread {
             self.released += frames.len();
             return;
         };
+
         let Socket { stream, io, queue, .. } = &mut **socket;
         let before = queue.len() + frames.len();
         let sent = if queue.is_empty() && !io.blocked {
@@ -302,15 +314,18 @@ impl IoThread {
             queue.push(frames);
             if io.blocked { Sent::Blocked } else { queue.flush(stream, io) }
         };
+
         let released = before - queue.len();
         if queue.is_empty() {
             queue.clear();
         }
         self.released += released;
         socket.sent += released;
+
         if sent == Sent::Broken || (sent == Sent::All && socket.closing) {
-            let client = self.remove(seat);
-            self.reports.items.extend(client.map(Report::Gone));
+            if let Some(client) = self.remove(seat) {
+                self.reports.items.push(Report::Gone(client));
+            }
         } else if socket.sent >= SENT_BYTES_MIN {
             self.reports.items.push(Report::Sent(socket.client, std::mem::take(&mut socket.sent)));
         }
@@ -343,12 +358,16 @@ impl IoThread {
     /// Reads once from a client.
     fn read(&mut self, seat: u32, client: ClientId) {
         let socket = self.seats.get_mut(seat as usize).and_then(Option::as_mut);
-        let Some(socket) = socket.filter(|it| it.client == client && !it.closing) else { return };
+        let Some(socket) = socket.filter(|socket| socket.client == client && !socket.closing)
+        else {
+            return;
+        };
         socket.io.in_ready = false;
         match socket.stream.read(&mut self.buffer[..socket.credit], &mut socket.io) {
             Ok(None) => {}
             Ok(Some(0)) | Err(_) => {
-                (socket.has_ended, socket.credit) = (true, 0);
+                socket.has_ended = true;
+                socket.credit = 0;
                 self.reports.items.push(Report::Ended(socket.client));
             }
             Ok(Some(count)) => {
@@ -357,6 +376,7 @@ impl IoThread {
                 self.reports.bytes.extend_from_slice(&self.buffer[..count]);
             }
         }
+
         if socket.stream.owes() {
             self.send(seat, &[]);
         }
@@ -364,15 +384,16 @@ impl IoThread {
     }
 
     fn report(&mut self) {
-        let (released, has_reports) = (std::mem::take(&mut self.released), self.reports.size() > 0);
+        let released = std::mem::take(&mut self.released);
+        let has_reports = self.reports.size() > 0;
         if released > 0 {
-            self.post.unsent_bytes.fetch_sub(released, SeqCst);
+            self.channels.unsent_bytes.fetch_sub(released, SeqCst);
         }
         if has_reports {
-            self.post.reports.post(&mut self.reports);
+            self.channels.reports.post(&mut self.reports);
         }
         if has_reports || (self.is_stopping && released > 0) {
-            self.loop_bell.ring();
+            self.loop_wakeup.ring();
         }
         self.gone.clear();
     }

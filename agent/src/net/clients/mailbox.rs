@@ -41,14 +41,14 @@ impl<T> Mail<T> {
 
 /// Mail that was posted and not taken yet.
 pub struct Mailbox<T> {
-    mail: Mutex<Mail<T>>,
+    batch: Mutex<Mail<T>>,
     /// The size of `mail`, which can be read without the lock.
     size: AtomicUsize,
 }
 
 impl<T> Default for Mailbox<T> {
     fn default() -> Self {
-        Mailbox { mail: Mutex::default(), size: AtomicUsize::new(0) }
+        Mailbox { batch: Mutex::default(), size: AtomicUsize::new(0) }
     }
 }
 
@@ -60,17 +60,17 @@ impl<T> Mailbox<T> {
     }
 
     /// Appends `mail`, which is empty afterwards.
-    pub fn post(&self, mail: &mut Mail<T>) {
+    pub fn post(&self, batch: &mut Mail<T>) {
         let mut waiting = self.lock();
         if waiting.items.is_empty() {
-            std::mem::swap(&mut *waiting, mail);
+            std::mem::swap(&mut *waiting, batch);
         } else {
-            waiting.items.append(&mut mail.items);
-            waiting.bytes.extend_from_slice(&mail.bytes);
+            waiting.items.append(&mut batch.items);
+            waiting.bytes.extend_from_slice(&batch.bytes);
         }
         self.size.store(waiting.size(), SeqCst);
         drop(waiting);
-        mail.clear();
+        batch.clear();
     }
 
     /// Moves all waiting mail into `empty`.
@@ -84,7 +84,7 @@ impl<T> Mailbox<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Mail<T>> {
-        self.mail.lock().expect("no thread panics while it holds this lock")
+        self.batch.lock().expect("no thread panics while it holds this lock")
     }
 }
 
@@ -126,11 +126,12 @@ mod tests {
 
     #[test]
     fn mail_keeps_its_order_across_posts() {
-        let (mailbox, mut taken) = (Mailbox::default(), Mail::default());
+        let mailbox = Mailbox::default();
+        let mut taken = Mail::default();
         for number in [1u8, 2] {
-            let mut mail = Mail { items: vec![number], bytes: vec![number; 2] };
-            mailbox.post(&mut mail);
-            assert_eq!(mail.size(), 0);
+            let mut batch = Mail { items: vec![number], bytes: vec![number; 2] };
+            mailbox.post(&mut batch);
+            assert_eq!(batch.size(), 0);
         }
         assert_eq!(mailbox.size(), 6);
         mailbox.take(&mut taken);
@@ -139,14 +140,14 @@ mod tests {
 
     #[test]
     fn only_a_sleeper_is_woken_and_only_once() {
-        let rings = Arc::new(AtomicUsize::new(0));
-        let counted = Arc::clone(&rings);
-        let bell = Bell::new(Arc::new(move || _ = counted.fetch_add(1, SeqCst)));
-        bell.ring();
-        assert_eq!(rings.load(SeqCst), 0);
-        bell.set_asleep(true);
-        bell.ring();
-        bell.ring();
-        assert_eq!(rings.load(SeqCst), 1);
+        let wake_count = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&wake_count);
+        let wakeup = Bell::new(Arc::new(move || _ = counted.fetch_add(1, SeqCst)));
+        wakeup.ring();
+        assert_eq!(wake_count.load(SeqCst), 0);
+        wakeup.set_asleep(true);
+        wakeup.ring();
+        wakeup.ring();
+        assert_eq!(wake_count.load(SeqCst), 1);
     }
 }

@@ -139,7 +139,8 @@ impl Clients {
 
     /// Bounds what is queued for all clients, and unfinished frames of all, in bytes.
     pub fn bound(&mut self, output_bytes: usize, input_bytes: usize) {
-        (self.output_total_max, self.input_total_max) = (output_bytes, input_bytes);
+        self.output_total_max = output_bytes;
+        self.input_total_max = input_bytes;
     }
 
     /// The current limits; some may be changed while clients are connected.
@@ -186,36 +187,40 @@ impl Clients {
         now: zk_core::Now,
         token_base: usize,
     ) -> Option<u32> {
-        let from_here = self.per_ip.get(&peer.ip()).copied().unwrap_or(0);
-        let full = |max: u32, count: usize| max > 0 && count >= max as usize;
+        let host_connections = self.per_ip.get(&peer.ip()).copied().unwrap_or(0);
+        let is_at_limit = |max: u32, count: usize| max > 0 && count >= max as usize;
         let limit = if self.live >= self.descriptors_max {
             Some("the server has no descriptor left; raise its limit of open files")
-        } else if full(self.limits.connections_max, self.live) {
+        } else if is_at_limit(self.limits.connections_max, self.live) {
             Some("the server has maxCnxns connections; raise that limit")
-        } else if full(self.limits.connections_per_ip_max, from_here as usize) {
+        } else if is_at_limit(self.limits.connections_per_ip_max, host_connections as usize) {
             Some("its host has maxClientCnxns connections; close some, or raise that limit")
         } else {
             None
         };
-        if let Some(why) = limit {
-            self.refusals.add(peer, Cause::Connections, why);
+        if let Some(reason) = limit {
+            self.refusals.add(peer, Cause::Connections, reason);
         }
         if limit.is_some() || !self.admits_handshake(kind, peer) {
             self.counters.rejected += 1;
             reset_on_close(&socket);
             return None;
         }
+
         let slot = self.free.pop().unwrap_or(self.slots.len() as u32);
-        let both = Interest::READABLE | Interest::WRITABLE;
-        if let Err(error) = registry.register(&mut socket, Token(token_base + slot as usize), both)
+        let interests = Interest::READABLE | Interest::WRITABLE;
+        if let Err(error) =
+            registry.register(&mut socket, Token(token_base + slot as usize), interests)
         {
-            self.refusals.add(peer, Cause::Connections, format_args!("cannot poll it: {error}"));
+            let reason = format_args!("cannot poll the socket: {error}");
+            self.refusals.add(peer, Cause::Connections, reason);
             self.counters.rejected += 1;
             if (slot as usize) < self.slots.len() {
                 self.free.push(slot);
             }
             return None;
         }
+
         self.generation = self.generation.wrapping_add(1);
         self.budget.limit_buffers(&socket);
         let keepalive = self.limits.tcp_keepalive;
@@ -226,6 +231,7 @@ impl Clients {
             PortKind::Secure => Entry::Shaking,
         };
         self.deadlines.push_back((now.mono_ms + self.limits.handshake_ms, slot, conn.generation));
+
         if slot as usize == self.slots.len() {
             self.slots.push(None);
         }
@@ -240,7 +246,8 @@ impl Clients {
         let Some(conn) = self.get_mut(slot) else { return };
         if conn.io.on_event(event) {
             if conn.entry != Entry::Done {
-                return self.knock(slot);
+                self.knock(slot);
+                return;
             }
             conn.liveness.was_active = true;
             if conn.io.hung_up && conn.io.enter_ready() {
@@ -297,14 +304,15 @@ impl Clients {
         if !conn.has_work() {
             return None;
         }
+
         // Serve the backlog before reading more, or it would grow with every turn.
-        let waiting = conn.backlog;
-        let own = waiting || conn.partial.len() >= READ_DIRECT_BYTES;
+        let has_backlog = conn.backlog;
+        let own = has_backlog || conn.partial.len() >= READ_DIRECT_BYTES;
         let (mut bytes, start) = if own {
             // Grow by the bytes received at most, never by an announced length.
             let start = conn.partial.len();
             let mut bytes = std::mem::take(&mut conn.partial);
-            if !waiting {
+            if !has_backlog {
                 bytes.resize(start + start.min(SHARED_BYTES), 0);
             }
             (bytes, start)
@@ -316,9 +324,12 @@ impl Clients {
             (bytes, start)
         };
         self.input_bytes -= start;
-        (conn.backlog, conn.flush.awaits_reply) = (false, true);
-        let (mut end, mut ended) = (start, false);
-        if conn.io.readable && !waiting {
+        conn.backlog = false;
+        conn.flush.awaits_reply = true;
+
+        let mut end = start;
+        let mut ended = false;
+        if conn.io.readable && !has_backlog {
             let read = match &mut conn.place {
                 Place::Loop(stream) => stream.read(&mut bytes[start..], &mut conn.io),
                 Place::Thread(_) => Ok(Some(0)),
@@ -329,14 +340,16 @@ impl Clients {
                 Ok(None) => {}
             }
         }
-        let (framing, is_handed_off) = (conn.framing, conn.place.is_handed_off());
+
+        let framing = conn.framing;
+        let is_handed_off = conn.place.is_handed_off();
         self.counters.bytes_received += (end - start) as u64;
         Some(Batch { bytes, at: 0, end, own, framing, frames: 0, missing: 0, ended, is_handed_off })
     }
 
     /// Takes a batch back: what was not used is kept for the next time.
     pub fn finish(&mut self, slot: u32, mut batch: Batch) {
-        let rest = batch.end - batch.at;
+        let unprocessed = batch.end - batch.at;
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else {
             self.give_back(batch);
             return;
@@ -347,8 +360,9 @@ impl Clients {
         if batch.frames > 0 {
             self.large_bytes -= std::mem::take(&mut conn.large_bytes);
         }
-        conn.backlog = rest > 0 && batch.missing == 0;
-        if rest > 0 {
+
+        conn.backlog = unprocessed > 0 && batch.missing == 0;
+        if unprocessed > 0 {
             if batch.own {
                 batch.bytes.truncate(batch.end);
                 batch.bytes.drain(..batch.at);
@@ -357,27 +371,34 @@ impl Clients {
                 conn.partial = batch.bytes[batch.at..batch.end].to_vec();
             }
         }
-        self.input_bytes += rest;
-        if let Some(threads) = self.threads.as_mut().filter(|_| !batch.ended) {
+        self.input_bytes += unprocessed;
+
+        if let Some(threads) = &mut self.threads
+            && !batch.ended
+        {
             match &mut conn.place {
                 Place::Loop(_) => threads.hand_off(slot, conn),
                 Place::Thread(handed_off) if !conn.backlog => threads.credit(slot, handed_off),
                 Place::Thread(_) => {}
             }
         }
-        let (ended, missing, owes) = (batch.ended, batch.missing, conn.place.owes());
+
+        let ended = batch.ended;
+        let missing = batch.missing;
+        let has_tls_output = conn.place.owes();
         if conn.is_within_frame() && !conn.backlog {
             self.hold(slot);
         }
         self.give_back(batch);
+
         if ended {
             self.counters.dropped += 1;
             self.drop_now(slot);
-        } else if rest > 0 && missing > 0 && !self.input_is_affordable(slot) {
+        } else if unprocessed > 0 && missing > 0 && !self.input_is_affordable(slot) {
             self.refuse_large(slot);
             self.drop_now(slot);
         } else {
-            if owes {
+            if has_tls_output {
                 self.make_dirty(slot);
             }
             self.make_ready(slot);
@@ -391,8 +412,8 @@ impl Clients {
         if length <= threshold {
             return true;
         }
-        let own = self.get_mut(slot).map_or(0, |conn| conn.large_bytes);
-        let admitted = self.large_bytes - own + length <= self.limits.large_requests_bytes_max;
+        let reserved = self.get_mut(slot).map_or(0, |conn| conn.large_bytes);
+        let admitted = self.large_bytes - reserved + length <= self.limits.large_requests_bytes_max;
         if !admitted {
             self.refuse_large(slot);
         }
@@ -426,18 +447,20 @@ impl Clients {
         if self.input_bytes > self.input_total_max {
             return false;
         }
+
         let Some(threshold) = self.limits.large_request_bytes else { return true };
         let limit = self.limits.large_requests_bytes_max;
-        let taken = self.large_bytes;
+        let reserved = self.large_bytes;
         let Some(conn) = self.get_mut(slot) else { return true };
         let Some(length) = conn.partial.first_chunk() else { return true };
         let length = u32::from_be_bytes(*length) as usize;
         if length <= threshold || conn.large_bytes > 0 || !conn.framing.is_greeted() {
             return true;
         }
-        if taken + length > limit {
+        if reserved + length > limit {
             return false;
         }
+
         conn.large_bytes = length;
         self.large_bytes += length;
         true
@@ -455,14 +478,17 @@ impl Clients {
 
     /// Resets the packet count of each client.
     pub fn reset_received(&mut self) {
-        self.slots.iter_mut().flatten().for_each(|conn| conn.received = 0);
+        for conn in self.slots.iter_mut().flatten() {
+            conn.received = 0;
+        }
     }
 
     /// Resets the counters that Apache's server shows as gauges.
     pub fn reset_counters(&mut self) {
-        let Counters { packets_received, words_answered, plain_local, plain_remote, .. } =
-            &mut self.counters;
-        [*packets_received, *words_answered, *plain_local, *plain_remote] = [0; 4];
+        self.counters.packets_received = 0;
+        self.counters.words_answered = 0;
+        self.counters.plain_local = 0;
+        self.counters.plain_remote = 0;
     }
 
     /// Stops or resumes reading a client's requests.
@@ -512,7 +538,8 @@ mod tests {
     fn a_client_in_a_used_slot_has_one_turn() {
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
         let limits = load(&Source { overrides, ..Source::default() }).unwrap().limits;
-        let (mut clients, poll) = (Clients::new(limits, 9), mio::Poll::new().unwrap());
+        let mut clients = Clients::new(limits, 9);
+        let poll = mio::Poll::new().unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         for is_dropped in [true, false] {

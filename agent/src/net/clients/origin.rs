@@ -28,13 +28,13 @@ pub(super) struct Verdict {
 /// The check, and its threads.
 #[derive(Debug)]
 pub(super) struct Origins {
-    pub is_on: bool,
+    pub is_enabled: bool,
     helpers: Pool<Verdict>,
 }
 
 impl Origins {
-    pub fn new(is_on: bool, wake: &Wake) -> Origins {
-        Origins { is_on, helpers: Pool::new("client-names", THREADS, wake) }
+    pub fn new(is_enabled: bool, wake: &Wake) -> Origins {
+        Origins { is_enabled, helpers: Pool::new("client-names", THREADS, wake) }
     }
 
     /// True when the client may come in now; false when [`Origins::next_verdict`] will decide.
@@ -42,20 +42,27 @@ impl Origins {
     /// # Errors
     /// Why it is refused.
     pub fn check(&mut self, slot: u32, conn: &Conn) -> Result<bool, String> {
-        let Some(leaf) = conn.place.certificate().filter(|_| self.is_on) else { return Ok(true) };
-        let info = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
-        let (from, generation) = (conn.peer.ip(), conn.generation);
-        if info.addresses.iter().any(|address| address.to_canonical() == from) {
+        if !self.is_enabled {
             return Ok(true);
         }
+        let Some(leaf) = conn.place.certificate() else { return Ok(true) };
+        let info = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
+        let client_ip = conn.peer.ip();
+        let generation = conn.generation;
+        if info.addresses.iter().any(|address| address.to_canonical() == client_ip) {
+            return Ok(true);
+        }
+
         if self.helpers.pending() >= WAITING_MAX {
             return Err(format!(
                 "{WAITING_MAX} clients wait for the name server; put addresses into their certificates"
             ));
         }
-        let work = move || Verdict { slot, generation, result: look_up(&info, from) };
-        let asked = self.helpers.run(work);
-        asked.map(|()| false).map_err(|error| format!("no thread can look up its names: {error}"))
+        let work = move || Verdict { slot, generation, result: verify_names(&info, client_ip) };
+        match self.helpers.run(work) {
+            Ok(()) => Ok(false),
+            Err(error) => Err(format!("cannot start a thread to verify the host name: {error}")),
+        }
     }
 
     pub fn next_verdict(&mut self) -> Option<Verdict> {
@@ -63,14 +70,14 @@ impl Origins {
     }
 }
 
-fn look_up(info: &certificate::Info, from: IpAddr) -> Result<(), String> {
+fn verify_names(info: &certificate::Info, client_ip: IpAddr) -> Result<(), String> {
     let names = certificate::hosts_named(info);
     let usable = names.iter().filter(|name| hosts::odd_character(name).is_none());
-    if usable.take(NAMES_MAX).any(|name| hosts::addresses(name).contains(&from)) {
+    if usable.take(NAMES_MAX).any(|name| hosts::addresses(name).contains(&client_ip)) {
         return Ok(());
     }
     Err(format!(
-        "the certificate of {} names [{}], and none of these has the address {from}; issue one with that \
+        "the certificate of {} names [{}], and none of these has the address {client_ip}; issue one with that \
          address, or remove ssl.clientHostnameVerification",
         printable(&info.subject),
         printable(&names.join(", "))

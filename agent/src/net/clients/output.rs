@@ -11,7 +11,7 @@ use crate::net::clients::queue::Sent;
 
 /// Clients that are flushed or closed in one turn although they wait for no reply. An event for
 /// 50,000 watchers takes many turns, in which other clients are served.
-const LATER_PER_TURN_MAX: usize = 128;
+const DEFERRED_PER_TURN_MAX: usize = 128;
 
 impl Clients {
     /// Queues a client to be flushed, unless its socket is full.
@@ -31,10 +31,15 @@ impl Clients {
     #[inline]
     pub fn send_now(&mut self, slot: u32, bytes: &[u8]) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        let is_next = conn.queue.is_empty() && !conn.pause.is_closing();
-        let Some(stream) = conn.place.stream().filter(|_| is_next) else {
-            return self.send(slot, bytes);
+        let can_write = conn.queue.is_empty() && !conn.pause.is_closing();
+        let stream = match conn.place.stream() {
+            Some(stream) if can_write => stream,
+            _ => {
+                self.send(slot, bytes);
+                return;
+            }
         };
+
         self.counters.bytes_sent += bytes.len() as u64;
         match conn.queue.send_now(bytes, stream, &mut conn.io) {
             Sent::All => conn.flush.awaits_reply = false,
@@ -58,16 +63,19 @@ impl Clients {
         if conn.pause.is_closing() {
             return;
         }
-        let (queued, handed_off) =
-            (conn.unsent(), self.threads.as_deref().map_or(0, Threads::unsent_bytes));
-        let scarce = self.output_bytes + handed_off > self.output_total_max;
-        let piled = queued.saturating_sub(conn.largest_bytes as usize);
-        if piled > OUTPUT_HARD_BYTES || scarce && queued > OUTPUT_SOFT_BYTES {
+
+        let queued = conn.unsent();
+        let handed_off = self.threads.as_deref().map_or(0, Threads::unsent_bytes);
+        let is_total_exceeded = self.output_bytes + handed_off > self.output_total_max;
+        let backlog_bytes = queued.saturating_sub(conn.largest_bytes as usize);
+        if backlog_bytes > OUTPUT_HARD_BYTES || (is_total_exceeded && queued > OUTPUT_SOFT_BYTES) {
             self.counters.output_overflows += 1;
             let reason = format_args!("it has not read {queued} bytes of replies");
             self.refusals.add(conn.peer, Cause::Overflow, reason);
-            return self.drop_now(slot);
+            self.drop_now(slot);
+            return;
         }
+
         conn.queue.borrow_buffer(&mut self.spares);
         conn.queue.push(bytes);
         if conn.note_output(bytes.len(), queued + bytes.len()) {
@@ -105,13 +113,15 @@ impl Clients {
         // A flush makes no connection dirty.
         debug_assert!(self.dirty.is_empty());
         self.dirty = dirty;
-        for _ in 0..LATER_PER_TURN_MAX {
+
+        for _ in 0..DEFERRED_PER_TURN_MAX {
             let Some(client) = self.later.pop_front() else { break };
             if let Some(conn) = find(&mut self.slots, client) {
                 conn.flush.is_deferred = false;
                 self.flush(client.0);
             }
         }
+
         if let Some(threads) = &mut self.threads {
             threads.post();
         }
@@ -127,14 +137,14 @@ impl Clients {
     fn flush(&mut self, slot: u32) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         conn.flush.awaits_reply = false;
-        let before = conn.queue.len();
+        let queued_before = conn.queue.len();
         let sent = match (&mut conn.place, &mut self.threads) {
             (Place::Loop(stream), _) => conn.queue.flush(stream, &mut conn.io),
             (Place::Thread(handed_off), Some(threads)) => {
-                if before > 0 {
+                if queued_before > 0 {
                     threads.send(slot, handed_off, conn.queue.rest());
                     self.spares.keep(conn.queue.clear());
-                    self.output_bytes -= before;
+                    self.output_bytes -= queued_before;
                 }
                 if conn.pause.is_closing() {
                     threads.order(slot, Order::Close);
@@ -143,14 +153,16 @@ impl Clients {
             }
             (Place::Thread(_), None) => unreachable!("slot {slot} is handed off without a thread"),
         };
-        self.output_bytes -= before - conn.queue.len();
+
+        self.output_bytes -= queued_before - conn.queue.len();
         conn.liveness.was_active |=
-            conn.pause.contains(PauseReason::OutputFull) && conn.queue.len() < before;
+            conn.pause.contains(PauseReason::OutputFull) && conn.queue.len() < queued_before;
         match sent {
             Sent::All => {
                 self.spares.keep(conn.queue.clear());
                 if conn.pause.is_closing() {
-                    return self.drop_now(slot);
+                    self.drop_now(slot);
+                    return;
                 }
                 conn.pause.remove(PauseReason::OutputFull);
                 self.make_ready(slot);

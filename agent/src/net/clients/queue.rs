@@ -5,9 +5,9 @@ use std::io::{self, ErrorKind, Write};
 use crate::net::stream::{Readiness, Stream};
 
 /// Empty buffers that are kept for reuse: their number, the size of one and the size of all.
-const SPARES_MAX: usize = 1024;
-const SPARE_BYTES_MAX: usize = 64 << 10;
-const SPARES_BYTES_MAX: usize = 4 << 20;
+const BUFFERS_MAX: usize = 1024;
+const BUFFER_BYTES_MAX: usize = 64 << 10;
+const POOL_BYTES_MAX: usize = 4 << 20;
 
 /// Output that the kernel didn't take yet: whole frames, of which the first may be begun.
 #[derive(Debug, Default)]
@@ -54,9 +54,9 @@ impl Queue {
     }
 
     /// Takes one of the spare buffers, if the queue has none.
-    pub fn borrow_buffer(&mut self, spares: &mut Spares) {
+    pub fn borrow_buffer(&mut self, pool: &mut Spares) {
         if self.bytes.capacity() == 0 {
-            self.bytes = spares.take();
+            self.bytes = pool.take();
         }
     }
 
@@ -123,8 +123,8 @@ impl Spares {
     #[inline]
     pub fn keep(&mut self, mut buffer: Vec<u8>) {
         let bytes = buffer.capacity();
-        let has_room = self.buffers.len() < SPARES_MAX && self.bytes + bytes <= SPARES_BYTES_MAX;
-        if has_room && (1..=SPARE_BYTES_MAX).contains(&bytes) {
+        let has_capacity = self.buffers.len() < BUFFERS_MAX && self.bytes + bytes <= POOL_BYTES_MAX;
+        if has_capacity && (1..=BUFFER_BYTES_MAX).contains(&bytes) {
             buffer.clear();
             self.bytes += bytes;
             self.buffers.push(buffer);
@@ -148,11 +148,13 @@ mod tests {
 
     #[test]
     fn spare_buffers_are_bounded() {
-        let mut spares = Spares::default();
-        spares.keep(vec![1; SPARE_BYTES_MAX + 1]);
-        assert_eq!(spares.take().capacity(), 0);
-        (0..100).for_each(|_| spares.keep(vec![1; SPARE_BYTES_MAX]));
-        assert_eq!((spares.buffers.len(), spares.bytes), (64, SPARES_BYTES_MAX));
-        assert!(spares.take().is_empty());
+        let mut pool = Spares::default();
+        pool.keep(vec![1; BUFFER_BYTES_MAX + 1]);
+        assert_eq!(pool.take().capacity(), 0);
+        for _ in 0..100 {
+            pool.keep(vec![1; BUFFER_BYTES_MAX]);
+        }
+        assert_eq!((pool.buffers.len(), pool.bytes), (64, POOL_BYTES_MAX));
+        assert!(pool.take().is_empty());
     }
 }

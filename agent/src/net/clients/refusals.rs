@@ -15,14 +15,14 @@ use crate::sys::clock;
 #[derive(Debug)]
 pub struct Refusals {
     counts: BTreeMap<Cause, u64>,
-    lines: LogLimit,
+    log_limit: LogLimit,
 }
 
 impl Default for Refusals {
     fn default() -> Refusals {
         Refusals {
             counts: Cause::ALL.map(|cause| (cause, 0)).into(),
-            lines: LogLimit::for_clients(),
+            log_limit: LogLimit::for_clients(),
         }
     }
 }
@@ -33,7 +33,8 @@ impl Refusals {
     pub fn add(&mut self, peer: SocketAddr, cause: Cause, reason: impl Display) {
         *self.counts.entry(cause).or_default() += 1;
         let reason = reason.to_string();
-        let level = match self.lines.level(peer.ip(), &kind(cause, &reason), clock::now().mono_ms) {
+        let key = rate_limit_key(cause, &reason);
+        let level = match self.log_limit.level(peer.ip(), &key, clock::now().mono_ms) {
             // Every election and every start refuses some clients so.
             Level::Warn if matches!(cause, Cause::Ahead | Cause::Unavailable) => Level::Info,
             level => level,
@@ -54,13 +55,19 @@ impl Refusals {
 }
 
 /// Our own words in a reason. A client must not get more lines by changing its name or its numbers.
-fn kind(cause: Cause, reason: &str) -> String {
-    let is_theirs =
-        |it: char| it == '"' || it.is_ascii_digit() || (it == ':' && cause == Cause::Sasl);
-    let first = reason.split(is_theirs).next().unwrap_or("");
+fn rate_limit_key(cause: Cause, reason: &str) -> String {
+    let starts_client_text = |character: char| {
+        character == '"' || character.is_ascii_digit() || (character == ':' && cause == Cause::Sasl)
+    };
+    let prefix = reason.split(starts_client_text).next().unwrap_or("");
     // A refusal of a certificate has its cause after the subjects.
-    let last = reason.rsplit_once('"').filter(|_| cause != Cause::Sasl).map_or("", |it| it.1);
-    first.to_owned() + last.split(|it: char| is_theirs(it) || it == ':').next().unwrap_or("")
+    let suffix = match reason.rsplit_once('"') {
+        Some((_, after_quote)) if cause != Cause::Sasl => after_quote,
+        _ => "",
+    };
+    let mut suffix_parts =
+        suffix.split(|character: char| starts_client_text(character) || character == ':');
+    prefix.to_owned() + suffix_parts.next().unwrap_or("")
 }
 
 #[cfg(test)]
@@ -69,11 +76,13 @@ mod tests {
 
     #[test]
     fn causes_are_told_apart_and_names_are_not() {
-        let of = |reason| kind(Cause::Sasl, reason);
-        assert_eq!(of("wrong password: ann"), of("wrong password: \"bob"));
-        assert_ne!(of("wrong password: ann"), of("no such user: ann"));
-        let of = |name, what| kind(Cause::Late, &format!("the certificate of \"{name}\" {what}"));
-        assert_eq!(of("ann", "expired on 2020"), of("b\"ob", "expired on 2021"));
-        assert_ne!(of("ann", "is revoked"), of("ann", "has an unknown issuer"));
+        let key = |reason| rate_limit_key(Cause::Sasl, reason);
+        assert_eq!(key("wrong password: ann"), key("wrong password: \"bob"));
+        assert_ne!(key("wrong password: ann"), key("no such user: ann"));
+        let key = |name, problem| {
+            rate_limit_key(Cause::Late, &format!("the certificate of \"{name}\" {problem}"))
+        };
+        assert_eq!(key("ann", "expired on 2020"), key("b\"ob", "expired on 2021"));
+        assert_ne!(key("ann", "is revoked"), key("ann", "has an unknown issuer"));
     }
 }

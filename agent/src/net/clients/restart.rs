@@ -15,16 +15,19 @@ impl Clients {
     /// Why the shell's side of a connection cannot be given to another process.
     pub fn obstacle(&self, slot: u32) -> Option<&'static str> {
         let conn = self.get(slot)?;
-        match () {
-            // rustls cannot export a connection.
-            () if conn.place.tls().is_some() => Some("it has TLS"),
-            () if conn.is_internal => Some("it is the admin port's"),
-            () if conn.pause.is_closing() || conn.place.is_handed_off() => {
-                Some("the client has no global session")
-            }
-            () if !conn.framing.is_at_frame() => Some("a request is still in progress"),
-            () if conn.queue.len() > OUTPUT_SOFT_BYTES => Some("it does not read its replies"),
-            () => None,
+        if conn.place.tls().is_some() {
+            // rustls cannot export the state of a connection.
+            Some("the connection uses TLS")
+        } else if conn.is_internal {
+            Some("the connection belongs to the admin port")
+        } else if conn.pause.is_closing() || conn.place.is_handed_off() {
+            Some("the client has no global session")
+        } else if !conn.framing.is_at_frame() {
+            Some("a request is still in progress")
+        } else if conn.queue.len() > OUTPUT_SOFT_BYTES {
+            Some("the client is not reading its replies")
+        } else {
+            None
         }
     }
 
@@ -40,7 +43,10 @@ impl Clients {
         self.input_bytes += input.len();
         let conn = self.get_mut(slot).expect("it was admitted just now");
         (conn.accepted_wall_ms, conn.received) = counts;
-        (conn.framing, conn.backlog, conn.partial) = (Framing::GREETED, !input.is_empty(), input);
+        conn.framing = Framing::GREETED;
+        conn.backlog = !input.is_empty();
+        conn.partial = input;
+
         self.make_ready(slot);
         if !output.is_empty() {
             self.send(slot, output);
@@ -49,6 +55,8 @@ impl Clients {
 
     /// Marks a connection whose other end is in this process.
     pub fn set_internal(&mut self, slot: u32) {
-        self.get_mut(slot).into_iter().for_each(|conn| conn.is_internal = true);
+        if let Some(conn) = self.get_mut(slot) {
+            conn.is_internal = true;
+        }
     }
 }

@@ -30,7 +30,7 @@ const CATCH_UP_MS_MAX: i64 = 250;
 pub struct Threads {
     threads: Vec<Thread>,
     /// Wakes the loop.
-    bell: Arc<Bell>,
+    wakeup: Arc<Bell>,
     /// The loop's poll.
     registry: Registry,
     /// Empty between turns; its memory is kept.
@@ -47,9 +47,9 @@ pub struct Threads {
 }
 
 struct Thread {
-    post: Arc<Post>,
+    channels: Arc<Post>,
     /// The orders of this turn.
-    orders: Mail<Order>,
+    commands: Mail<Order>,
     is_catching_up: bool,
     handle: Option<JoinHandle<Returned>>,
 }
@@ -61,11 +61,11 @@ impl Threads {
     }
 
     /// Adds an order for the socket of a slot; `order` gets its seat.
-    pub(super) fn order(&mut self, slot: u32, order: impl FnOnce(u32) -> Order) -> &mut Vec<u8> {
+    pub(super) fn order(&mut self, slot: u32, command: impl FnOnce(u32) -> Order) -> &mut Vec<u8> {
         let count = self.threads.len() as u32;
-        let orders = &mut self.threads[(slot % count) as usize].orders;
-        orders.items.push(order(slot / count));
-        &mut orders.bytes
+        let commands = &mut self.threads[(slot % count) as usize].commands;
+        commands.items.push(command(slot / count));
+        &mut commands.bytes
     }
 
     /// Has a thread send frames.
@@ -96,9 +96,11 @@ impl Threads {
         {
             return;
         }
+
         let handed_off = Place::Thread(HandedOff::of(stream));
         if let Place::Loop(stream) = std::mem::replace(&mut conn.place, handed_off) {
-            let (client, readable) = ((slot, conn.generation), conn.io.readable);
+            let client = (slot, conn.generation);
+            let readable = conn.io.readable;
             conn.io.readable = false;
             self.order(slot, |seat| Order::Adopt { seat, client, stream, readable });
         }
@@ -106,11 +108,11 @@ impl Threads {
 
     /// Posts the orders of this turn.
     pub(super) fn post(&mut self) {
-        for Thread { post, orders, .. } in &mut self.threads {
-            if !orders.items.is_empty() {
-                post.unsent_bytes.fetch_add(orders.bytes.len(), SeqCst);
-                post.orders.post(orders);
-                post.bell.ring();
+        for Thread { channels, commands, .. } in &mut self.threads {
+            if !commands.items.is_empty() {
+                channels.unsent_bytes.fetch_add(commands.bytes.len(), SeqCst);
+                channels.commands.post(commands);
+                channels.wakeup.ring();
             }
         }
     }
@@ -123,24 +125,25 @@ impl Threads {
 
     /// The same, exactly.
     pub(super) fn count_unsent(&self) -> usize {
-        let of =
-            |thread: &Thread| thread.post.unsent_bytes.load(SeqCst) + thread.orders.bytes.len();
-        self.threads.iter().map(of).sum()
+        let unsent_bytes = |thread: &Thread| {
+            thread.channels.unsent_bytes.load(SeqCst) + thread.commands.bytes.len()
+        };
+        self.threads.iter().map(unsent_bytes).sum()
     }
 
     /// Prepares the loop's poll. False when the loop must not sleep: it has orders to post, or it
     /// takes reports and some are waiting.
     pub fn may_sleep(&self, takes_reports: bool) -> bool {
-        self.bell.set_asleep(true);
-        let has_work = |Thread { post, orders, .. }: &Thread| {
-            !orders.items.is_empty() || (takes_reports && post.reports.size() > 0)
+        self.wakeup.set_asleep(true);
+        let has_work = |Thread { channels, commands, .. }: &Thread| {
+            !commands.items.is_empty() || (takes_reports && channels.reports.size() > 0)
         };
         !self.threads.iter().any(has_work)
     }
 
     /// The loop's poll has returned.
     pub fn on_woken(&self) {
-        self.bell.set_asleep(false);
+        self.wakeup.set_asleep(false);
     }
 
     /// The process has stalled: has each thread read its sockets, and report that.
@@ -148,7 +151,7 @@ impl Threads {
         self.catch_up_by_ms = now_ms + CATCH_UP_MS_MAX;
         for thread in &mut self.threads {
             thread.is_catching_up = true;
-            thread.orders.items.push(Order::CatchUp);
+            thread.commands.items.push(Order::CatchUp);
         }
     }
 
@@ -159,13 +162,18 @@ impl Threads {
 
     /// The server stops, and waits for the threads' output.
     pub fn on_stopping(&mut self) {
-        self.threads.iter_mut().for_each(|thread| thread.orders.items.push(Order::Stopping));
+        for thread in &mut self.threads {
+            thread.commands.items.push(Order::Stopping);
+        }
     }
 
     /// Ends the threads, after they have carried out all earlier orders.
     fn end(&mut self) -> Returned {
-        self.threads.iter_mut().for_each(|thread| thread.orders.items.push(Order::End));
+        for thread in &mut self.threads {
+            thread.commands.items.push(Order::End);
+        }
         self.post();
+
         let mut sockets = Vec::new();
         for handle in self.threads.iter_mut().filter_map(|thread| thread.handle.take()) {
             match handle.join() {
@@ -200,9 +208,10 @@ impl Clients {
         if setting.count() == 1 {
             return Ok(());
         }
+
         let threads = self.threads.insert(Box::new(Threads {
             threads: Vec::new(),
-            bell: Arc::new(Bell::new(Arc::clone(wake))),
+            wakeup: Arc::new(Bell::new(Arc::clone(wake))),
             registry: registry.try_clone()?,
             reports: Mail::default(),
             is_auto: setting.is_auto(),
@@ -212,10 +221,14 @@ impl Clients {
             catch_up_by_ms: i64::MIN,
         }));
         for number in 1..=setting.count() {
-            let (post, handle) =
-                IoThread::start(format!("io-{number}"), Arc::clone(&threads.bell))?;
-            let (orders, handle) = (Mail::default(), Some(handle));
-            threads.threads.push(Thread { post, orders, is_catching_up: false, handle });
+            let (channels, handle) =
+                IoThread::start(format!("io-{number}"), Arc::clone(&threads.wakeup))?;
+            threads.threads.push(Thread {
+                channels,
+                commands: Mail::default(),
+                is_catching_up: false,
+                handle: Some(handle),
+            });
         }
         log::info!("net: threads count={}", setting.count());
         Ok(())
@@ -227,11 +240,13 @@ impl Clients {
         let sockets = threads.end();
         threads.unserved = 0;
         self.take_reports();
+
         for (client, stream, mut queue) in sockets {
             let Some(conn) = find(&mut self.slots, client) else { continue };
             self.output_bytes += queue.len();
             queue.push(conn.queue.rest());
-            (conn.place, conn.queue) = (Place::Loop(stream), queue);
+            conn.place = Place::Loop(stream);
+            conn.queue = queue;
         }
     }
 
@@ -241,13 +256,15 @@ impl Clients {
         let Some(threads) = self.threads.as_mut().filter(|threads| threads.unserved == 0) else {
             return;
         };
-        let (mut reports, count) = (std::mem::take(&mut threads.reports), threads.threads.len());
+
+        let mut reports = std::mem::take(&mut threads.reports);
+        let count = threads.threads.len();
         for index in 0..count {
             let Some(threads) = &mut self.threads else { return };
             let thread = &mut threads.threads[index];
-            thread.post.reports.take(&mut reports);
+            thread.channels.reports.take(&mut reports);
             if reports.size() >= REPORTS_BYTES_MAX {
-                thread.post.bell.ring();
+                thread.channels.wakeup.ring();
             }
             let mut bytes = &reports.bytes[..];
             for report in &reports.items {
@@ -255,6 +272,7 @@ impl Clients {
             }
             reports.clear();
         }
+
         if let Some(threads) = &mut self.threads {
             threads.reports = reports;
             threads.unsent_bytes = threads.count_unsent();
@@ -277,14 +295,16 @@ impl Clients {
                     conn.partial = self.spares.take();
                 }
                 conn.partial.extend_from_slice(input);
-                (conn.backlog, conn.liveness.was_active) = (true, true);
+                conn.backlog = true;
+                conn.liveness.was_active = true;
                 self.input_bytes += length;
                 self.counters.bytes_received += length as u64;
                 self.make_ready(client.0);
             }
             Report::Ended(client) => {
                 let Some(conn) = find(&mut self.slots, client) else { return };
-                (conn.io.readable, conn.io.hung_up) = (true, true);
+                conn.io.readable = true;
+                conn.io.hung_up = true;
                 if conn.io.enter_ready() {
                     self.parting.push_back(client);
                 }
@@ -301,7 +321,9 @@ impl Clients {
             }
             Report::Gone(client) => {
                 let Some(conn) = find(&mut self.slots, client) else { return };
-                self.counters.dropped += u64::from(!conn.pause.is_closing());
+                if !conn.pause.is_closing() {
+                    self.counters.dropped += 1;
+                }
                 self.drop_now(client.0);
             }
             Report::CaughtUp => {

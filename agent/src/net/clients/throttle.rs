@@ -28,20 +28,20 @@ impl Throttle {
         if settings.tokens <= 0 {
             return true;
         }
+
         let elapsed_ms = now_ms - self.filled_ms;
         if elapsed_ms > settings.fill_ms {
             let filled = elapsed_ms.saturating_mul(settings.fill_count) / settings.fill_ms;
             self.tokens = settings.tokens.min(self.tokens.saturating_add(filled));
             self.filled_ms = now_ms;
         }
+
         self.update_probability(now_ms);
         if chance < self.drop_probability {
             return false;
         }
-        let cost = match renewal {
-            true => self.settings.renew_weight,
-            false => self.settings.new_weight,
-        };
+
+        let cost = if renewal { self.settings.renew_weight } else { self.settings.new_weight };
         if self.tokens < cost {
             return false;
         }
@@ -61,10 +61,10 @@ impl Throttle {
         }
         self.updated_ms = now_ms;
         let used = settings.tokens - self.tokens;
-        let calm = (settings.tokens as f64 * settings.decrease_ratio).round() as i64;
+        let decrease_threshold = (settings.tokens as f64 * settings.decrease_ratio).round() as i64;
         if self.tokens == 0 {
             self.drop_probability = (self.drop_probability + settings.drop_increase).min(1.0);
-        } else if used <= calm {
+        } else if used <= decrease_threshold {
             self.drop_probability = (self.drop_probability - settings.drop_decrease).max(0.0);
         }
     }

@@ -19,13 +19,13 @@ use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
 /// How long a dialed server may be silent, in ms. An Apache server may be busy starting.
-const ANSWER_MS: i64 = 10_000;
+const REPLY_TIMEOUT_MS: i64 = 10_000;
 /// How long a server that has connected may be silent, in ms.
 pub const SILENCE_MS: i64 = 5_000;
 /// The same after its initial message, where SASL is optional, in ms.
 pub const QUIET_MS: i64 = 1_000;
 /// How long a helper may take for a step, in ms. A KDC may be down, so that another one is asked.
-const HELP_MS: i64 = 30_000;
+const WORKER_TIMEOUT_MS: i64 = 30_000;
 /// Helper threads for Kerberos. An ensemble has few connections.
 const THREADS: usize = 2;
 
@@ -76,11 +76,12 @@ enum Seen {
 
 impl Peers {
     /// Records the members of a configuration that is proposed or in force.
-    pub fn know_members(&mut self, members: &Members, in_force: bool) {
+    pub fn know_members(&mut self, members: &Members, is_active: bool) {
         if let Some(sasl) = &mut self.sasl {
-            match in_force {
-                true => sasl.hosts.activate(members),
-                false => sasl.hosts.propose(members),
+            if is_active {
+                sasl.hosts.activate(members);
+            } else {
+                sasl.hosts.propose(members);
             }
         }
     }
@@ -88,41 +89,51 @@ impl Peers {
     /// Takes users and passwords as they were read again, for exchanges that begin from now on. Returns what
     /// has changed.
     pub fn take_logins(&mut self, new: Option<QuorumSasl>) -> Option<String> {
-        let (sasl, new) = (self.sasl.as_mut()?, new?.logins?);
-        let same = sasl.logins.has_same_passwords(&new);
+        let sasl = self.sasl.as_mut()?;
+        let new = new?.logins?;
+        let is_unchanged = sasl.logins.has_same_passwords(&new);
         sasl.logins = new;
-        if !same {
-            log::info!("{SETTINGS_RELOADED} passwords between servers");
+        if is_unchanged {
+            return None;
         }
-        (!same).then(|| "passwords between servers".to_owned())
+        log::info!("{SETTINGS_RELOADED} passwords between servers");
+        Some("passwords between servers".to_owned())
     }
 
     /// Whether one of the two servers has to authenticate on this connection.
     pub(super) fn needs_authentication(&self, peer: PeerId) -> bool {
-        let link = self.links.get(&peer);
-        self.sasl.as_ref().zip(link).is_some_and(|(sasl, link)| link.accepted || sasl.dials)
+        let (Some(sasl), Some(link)) = (&self.sasl, self.links.get(&peer)) else { return false };
+        link.accepted || sasl.dials
     }
 
     /// Starts SASL on a connection that is established, with its TLS if it has any.
-    pub(super) fn begin_authentication(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
+    pub(super) fn begin_authentication(
+        &mut self,
+        peer: PeerId,
+        certificate: Option<PeerCertificate>,
+    ) {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else { return };
         link.phase = Phase::Authenticating;
         let auth =
-            link.auth.insert(Box::new(Authentication { shown, ..Authentication::default() }));
+            link.auth.insert(Box::new(Authentication { certificate, ..Authentication::default() }));
         if link.accepted {
             self.give_time(peer, SILENCE_MS);
-            return self.go_on_authenticating(peer);
+            self.go_on_authenticating(peer);
+            return;
         }
+
         match link.port {
             Port::Quorum => auth.opening = Some(Vec::new()),
             Port::Election => {
                 // The core sends the initial message.
                 link.is_known = true;
-                self.events
-                    .extend(auth.shown.take().map(|shown| PeerEvent::Certified(peer, shown)));
+                if let Some(certificate) = auth.certificate.take() {
+                    self.events.push_back(PeerEvent::Certified(peer, certificate));
+                }
                 self.events.push_back(PeerEvent::Connected(peer));
             }
         }
+
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
         match Party::dialling(&sasl.logins, host) {
             Ok(party) => self.step(peer, party, None),
@@ -130,8 +141,8 @@ impl Peers {
         }
     }
 
-    fn give_time(&mut self, peer: PeerId, time_ms: i64) {
-        let due_ms = clock::now().mono_ms + time_ms;
+    fn give_time(&mut self, peer: PeerId, timeout_ms: i64) {
+        let due_ms = clock::now().mono_ms + timeout_ms;
         if let Some(link) = self.links.get_mut(&peer) {
             link.due_ms = due_ms;
             self.wake_by(due_ms);
@@ -148,39 +159,42 @@ impl Peers {
             None => party.begin(),
         };
         if !party.is_slow() {
-            let turn = step(&mut party, &sasl.hosts);
-            return self.take_action(peer, party, turn);
+            let action = step(&mut party, &sasl.hosts);
+            self.take_action(peer, party, action);
+            return;
         }
+
         link.auth.as_mut().expect("it is under way").is_helped = true;
         let hosts = sasl.hosts.clone();
         let work = move || {
-            let turn = step(&mut party, &hosts);
-            (peer, party, turn)
+            let action = step(&mut party, &hosts);
+            (peer, party, action)
         };
         match sasl.helpers.run(work) {
-            Ok(()) => self.give_time(peer, HELP_MS),
+            Ok(()) => self.give_time(peer, WORKER_TIMEOUT_MS),
             Err(error) => self.give_up(peer, &format!("no thread for Kerberos: {error}")),
         }
     }
 
     /// Continues the exchanges whose helper is done.
     pub(super) fn take_sasl_results(&mut self) {
-        while let Some(helped) = self.sasl.as_mut().and_then(|p| p.helpers.next_result()) {
-            let (peer, party, turn) = helped;
-            self.take_action(peer, party, turn);
+        while let Some(result) = self.sasl.as_mut().and_then(|sasl| sasl.helpers.next_result()) {
+            let (peer, party, action) = result;
+            self.take_action(peer, party, action);
         }
     }
 
-    fn take_action(&mut self, peer: PeerId, party: Party, turn: Action) {
+    fn take_action(&mut self, peer: PeerId, party: Party, action: Action) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = &mut link.auth else { return };
         auth.is_helped = false;
-        match turn {
+        match action {
             Action::Sends(packet) => {
-                (auth.party, auth.packet) = (Some(party), packet);
-                let time_ms = if link.accepted { SILENCE_MS } else { ANSWER_MS };
-                self.give_time(peer, time_ms);
+                auth.party = Some(party);
+                auth.packet = packet;
+                let timeout_ms = if link.accepted { SILENCE_MS } else { REPLY_TIMEOUT_MS };
+                self.give_time(peer, timeout_ms);
                 self.send_packet(peer);
                 self.go_on_authenticating(peer);
             }
@@ -190,18 +204,20 @@ impl Peers {
                 }
                 self.end_authentication(peer);
             }
-            Action::Refuses(packet, why) => self.refuse(peer, &packet, &why),
+            Action::Refuses(packet, reason) => self.refuse(peer, &packet, &reason),
         }
     }
 
     /// Sends the other side its last packet, and ends the connection.
-    fn refuse(&mut self, peer: PeerId, packet: &[u8], why: &str) {
-        if let Some(link) = self.links.get_mut(&peer).filter(|_| !packet.is_empty()) {
+    fn refuse(&mut self, peer: PeerId, packet: &[u8], reason: &str) {
+        if !packet.is_empty()
+            && let Some(link) = self.links.get_mut(&peer)
+        {
             link.output.push(packet);
             // The other side learns of it by the end of the connection, too.
             let _ = link.send(&self.registry, token_of(peer));
         }
-        self.give_up(peer, why);
+        self.give_up(peer, reason);
     }
 
     /// Sends the pending packet, once our initial message is available to precede it.
@@ -229,7 +245,8 @@ impl Peers {
             let length = opening_length(bytes, link.port).ok().flatten();
             let length = length.expect("the core begins with a whole initial message");
             let (opening, rest) = bytes.split_at(length);
-            (auth.opening, bytes) = (Some(opening.to_vec()), rest);
+            auth.opening = Some(opening.to_vec());
+            bytes = rest;
         }
         link.owes_drained = true;
         if !bytes.is_empty() {
@@ -251,25 +268,43 @@ impl Peers {
                 return;
             }
             match self.look(peer) {
-                Ok(Seen::Packet(packet)) => return self.take_packet(peer, packet),
-                Ok(Seen::Plain) => return self.go_on_plain(peer),
-                Ok(Seen::Part) => {}
-                Err((packet, why)) => return self.refuse(peer, &packet, &why),
+                Ok(Seen::Packet(packet)) => self.take_packet(peer, packet),
+                Ok(Seen::Plain) => self.go_on_plain(peer),
+                Ok(Seen::Part) => {
+                    if self.read_sasl_input(peer) {
+                        continue;
+                    }
+                }
+                Err((packet, reason)) => self.refuse(peer, &packet, &reason),
             }
-            let Some(link) = self.links.get_mut(&peer) else { return };
-            let (Some(stream), Some(auth)) = (&mut link.stream, &mut link.auth) else { return };
-            match stream.read(&mut self.buffer, &mut link.io) {
-                Ok(Some(count @ 1..)) => auth.input.extend_from_slice(&self.buffer[..count]),
-                Ok(None) => return,
-                _ => return self.on_end_while_authenticating(peer),
+            return;
+        }
+    }
+
+    /// Performs one read during the exchange, and returns whether more input has arrived.
+    fn read_sasl_input(&mut self, peer: PeerId) -> bool {
+        let Some(link) = self.links.get_mut(&peer) else { return false };
+        let (Some(stream), Some(auth)) = (&mut link.stream, &mut link.auth) else { return false };
+        match stream.read(&mut self.buffer, &mut link.io) {
+            Ok(Some(count @ 1..)) => {
+                auth.input.extend_from_slice(&self.buffer[..count]);
+                true
+            }
+            Ok(None) => false,
+            _ => {
+                self.on_end_while_authenticating(peer);
+                false
             }
         }
     }
 
     fn take_packet(&mut self, peer: PeerId, packet: Packet) {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else { return };
-        let known = link.auth.as_mut().and_then(|auth| auth.party.take());
-        match known.map_or_else(|| Party::accepting(&sasl.logins), Ok) {
+        let party = match link.auth.as_mut().and_then(|auth| auth.party.take()) {
+            Some(party) => Ok(party),
+            None => Party::accepting(&sasl.logins),
+        };
+        match party {
             Ok(party) => self.step(peer, party, Some(packet)),
             Err(error) => self.give_up(peer, &format!("no random numbers: {error}")),
         }
@@ -284,11 +319,13 @@ impl Peers {
         if auth.input.is_empty() {
             return Ok(Seen::Part);
         }
+
         if link.accepted && auth.opening.is_none() {
-            if let Some(why) = why_no_tls(&link.stream, &auth.input) {
-                return Err((Vec::new(), why.to_owned()));
+            if let Some(reason) = why_no_tls(&link.stream, &auth.input) {
+                return Err((Vec::new(), reason.to_owned()));
             }
-            let length = opening_length(&auth.input, link.port).map_err(|why| (Vec::new(), why))?;
+            let length =
+                opening_length(&auth.input, link.port).map_err(|reason| (Vec::new(), reason))?;
             let Some(length) = length else { return Ok(Seen::Part) };
             auth.opening = Some(auth.input.drain(..length).collect());
             if !sasl.insists && link.port == Port::Election && auth.input.is_empty() {
@@ -296,15 +333,20 @@ impl Peers {
                 return Ok(Seen::Part);
             }
         }
+
         if link.accepted && auth.is_undecided() && !may_begin(&auth.input) {
-            return match sasl.insists {
-                true => Err((Vec::new(), NO_SASL.to_owned())),
-                false => Ok(Seen::Plain),
-            };
+            if sasl.insists {
+                return Err((Vec::new(), NO_SASL.to_owned()));
+            }
+            return Ok(Seen::Plain);
         }
-        let packet = Packet::take(&mut auth.input);
-        let last = |why| (if link.accepted { exchange::refusal() } else { Vec::new() }, why);
-        Ok(packet.map_err(last)?.map_or(Seen::Part, Seen::Packet))
+
+        match Packet::take(&mut auth.input) {
+            Ok(Some(packet)) => Ok(Seen::Packet(packet)),
+            Ok(None) => Ok(Seen::Part),
+            Err(reason) if link.accepted => Err((exchange::refusal(), reason)),
+            Err(reason) => Err((Vec::new(), reason)),
+        }
     }
 
     /// Gives the core the initial message of a server that need not authenticate, and may send
@@ -314,7 +356,9 @@ impl Peers {
         let Some(auth) = &mut link.auth else { return };
         link.early.extend_from_slice(auth.opening.as_deref().unwrap_or_default());
         link.is_known = true;
-        self.events.extend(auth.shown.take().map(|shown| PeerEvent::Certified(peer, shown)));
+        if let Some(certificate) = auth.certificate.take() {
+            self.events.push_back(PeerEvent::Certified(peer, certificate));
+        }
         self.events.push_back(PeerEvent::Accepted(peer, link.port));
         self.make_ready(peer);
         self.give_time(peer, QUIET_MS);
@@ -337,7 +381,7 @@ impl Peers {
     fn end_authentication(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = link.auth.take() else { return };
-        let Authentication { opening, input, held, shown, closes, .. } = *auth;
+        let Authentication { opening, input, held, certificate, closes, .. } = *auth;
         let was_known = link.is_known;
         if link.accepted && !was_known {
             link.early.extend(opening.unwrap_or_default());
@@ -345,7 +389,8 @@ impl Peers {
         link.early.extend(input);
         link.output.append(held);
         self.unreachable.forget(&std::mem::take(&mut link.dialing.names));
-        self.open(peer, shown);
+
+        self.open(peer, certificate);
         if was_known {
             self.links.get_mut(&peer).expect("it is open").due_ms = i64::MAX;
         } else if self.links.get(&peer).is_some_and(|link| link.accepted) {
@@ -361,24 +406,32 @@ impl Peers {
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.is_known) else {
             return false;
         };
-        let auth = link.auth.as_mut().filter(|auth| auth.opening.is_some());
-        auth.is_some_and(|auth| {
-            auth.closes = true;
-            true
-        })
+        match &mut link.auth {
+            Some(auth) if auth.opening.is_some() => {
+                auth.closes = true;
+                true
+            }
+            _ => false,
+        }
     }
 
     /// The other side has ended the connection.
     fn on_end_while_authenticating(&mut self, peer: PeerId) {
         if self.is_plain_so_far(peer) {
             // The end shows once more when it is read.
-            return self.go_on_plain(peer);
+            self.go_on_plain(peer);
+            return;
         }
+
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let (fault, auth) = (link.tls_fault(), link.auth.as_ref().expect("it is under way"));
-        let why = match fault {
+        let fault = link.tls_fault();
+        let auth = link.auth.as_ref().expect("authentication is in progress");
+        let reason = match fault {
             Some(fault) => fault,
-            None if link.accepted && auth.is_undecided() => return self.on_silence(peer),
+            None if link.accepted && auth.is_undecided() => {
+                self.on_silence(peer);
+                return;
+            }
             None if link.accepted => {
                 "it has ended the connection during SASL; its log has the reason".to_owned()
             }
@@ -388,7 +441,7 @@ impl Peers {
                     .to_owned()
             }
         };
-        self.give_up(peer, &why);
+        self.give_up(peer, &reason);
     }
 
     /// Whether the core has the other side's initial message, and nothing came after it.
@@ -401,18 +454,22 @@ impl Peers {
     /// The other side has been silent for too long.
     pub(super) fn on_silence(&mut self, peer: PeerId) {
         if self.is_plain_so_far(peer) {
-            return self.go_on_plain(peer);
+            self.go_on_plain(peer);
+            return;
         }
         let Some(link) = self.links.get(&peer) else { return };
         let auth = link.auth.as_ref().expect("it is under way");
         if !link.accepted || !auth.is_undecided() {
-            return self.give_up(peer, "the SASL exchange took too long");
+            self.give_up(peer, "the SASL exchange took too long");
+            return;
         }
+
         let has_begun = auth.opening.as_ref().is_some_and(|opening| !opening.is_empty());
-        match has_begun || !auth.input.is_empty() {
-            true => self.give_up(peer, NO_SASL),
-            // A host that connects and sends nothing is not worth a line in the log.
-            false => self.forget(peer),
+        if has_begun || !auth.input.is_empty() {
+            self.give_up(peer, NO_SASL);
+        } else {
+            // A host that connects without sending anything is not worth logging.
+            self.forget(peer);
         }
     }
 }

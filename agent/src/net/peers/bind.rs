@@ -13,7 +13,7 @@ use crate::net::{Listener, resolver};
 use crate::settings::PeerSettings;
 
 /// Time between two attempts to bind a port, in ms.
-const PAUSE_MS: u64 = 1000;
+const RETRY_INTERVAL_MS: u64 = 1000;
 
 /// Binds this server's ports for its peers, with the configured number of attempts. One address is
 /// enough for a port: those that this host lacks at present are taken out of `settings`.
@@ -29,20 +29,20 @@ pub fn bind(
     for (port, names) in [(Port::Election, election), (Port::Quorum, quorum)] {
         let mut bound = Vec::new();
         for attempt in 1.. {
-            let Err((place, why)) = bind_all(port, names, *listen_on_all, passed, &mut bound)
+            let Err((address, reason)) = bind_all(port, names, *listen_on_all, passed, &mut bound)
             else {
                 break;
             };
             let port = socket_activation::name_of(port);
-            if bind_attempts.is_some_and(|most| attempt >= most) {
+            if bind_attempts.is_some_and(|attempts_max| attempt >= attempts_max) {
                 return Err(format!(
-                    "cannot listen on the {port} port {place} after {attempt} attempts: {why}; check \
+                    "cannot listen on the {port} port {address} after {attempt} attempts: {reason}; check \
                      that myid has the number of this host's line in the list, and that the port is \
                      free; only behind NAT set quorumListenOnAllIPs=true"
                 ));
             }
-            log::warn!("{BIND_FAILED} port={port} address={place} error=\"{why}\"");
-            std::thread::sleep(std::time::Duration::from_millis(PAUSE_MS));
+            log::warn!("{BIND_FAILED} port={port} address={address} error=\"{reason}\"");
+            std::thread::sleep(std::time::Duration::from_millis(RETRY_INTERVAL_MS));
         }
         *names = bound.iter().map(|(name, _)| name.clone()).collect();
         listeners.extend(bound.into_iter().map(|(_, listener)| (port, listener)));
@@ -53,38 +53,42 @@ pub fn bind(
 /// Where to listen: at each address, or at each port on all of them.
 pub(super) fn places(
     names: &[(String, u16)],
-    everywhere: bool,
+    listen_on_all: bool,
 ) -> impl Iterator<Item = &(String, u16)> {
-    let fresh =
-        move |at: usize| !everywhere || !names[..at].iter().any(|name| name.1 == names[at].1);
-    let fresh = names.iter().enumerate().filter(move |(at, _)| fresh(*at));
-    fresh.map(|(_, name)| name).take(LISTENERS_MAX / 2)
+    let distinct = names.iter().enumerate().filter(move |(index, name)| {
+        let repeats_port = names[..*index].iter().any(|earlier| earlier.1 == name.1);
+        !(listen_on_all && repeats_port)
+    });
+    distinct.map(|(_, name)| name).take(LISTENERS_MAX / 2)
 }
 
 /// Adds to `bound` the addresses that it lacks. The error is an address, and why it cannot be bound.
 fn bind_all(
     port: Port,
     names: &[HostPort],
-    everywhere: bool,
+    listen_on_all: bool,
     passed: &mut PassedSockets,
     bound: &mut Vec<(HostPort, Listener)>,
 ) -> Result<(), (String, String)> {
     let mut missing = None;
-    for name in places(names, everywhere) {
+    for name in places(names, listen_on_all) {
         if bound.iter().any(|(known, _)| known == name) {
             continue;
         }
-        let failed = |why: String| (format!("{}:{}", name.0, name.1), why);
-        match address_of(name, everywhere).map(|address| open(port, address, passed)) {
+        let failed = |reason: String| (format!("{}:{}", name.0, name.1), reason);
+        match address_of(name, listen_on_all).map(|address| open(port, address, passed)) {
             Some(Ok(listener)) => bound.push((name.clone(), listener)),
-            Some(Err(e)) if e.kind() != io::ErrorKind::AddrNotAvailable => {
-                return Err(failed(e.to_string()));
+            Some(Err(error)) if error.kind() != io::ErrorKind::AddrNotAvailable => {
+                return Err(failed(error.to_string()));
             }
-            Some(Err(e)) => missing = Some(failed(e.to_string())),
+            Some(Err(error)) => missing = Some(failed(error.to_string())),
             None => missing = Some(failed("no such host".to_owned())),
         }
     }
-    missing.filter(|_| bound.is_empty()).map_or(Ok(()), Err)
+    match missing {
+        Some(failure) if bound.is_empty() => Err(failure),
+        _ => Ok(()),
+    }
 }
 
 fn open(port: Port, address: SocketAddr, passed: &mut PassedSockets) -> io::Result<Listener> {
@@ -96,10 +100,11 @@ fn open(port: Port, address: SocketAddr, passed: &mut PassedSockets) -> io::Resu
 }
 
 /// The address to bind. Blocks on the system's resolver, which is harmless at the start.
-fn address_of(name: &(String, u16), everywhere: bool) -> Option<SocketAddr> {
-    match everywhere {
-        true => Some(all_addresses(name.1)),
-        false => resolver::look_up(std::slice::from_ref(name)).first().copied(),
+fn address_of(name: &(String, u16), listen_on_all: bool) -> Option<SocketAddr> {
+    if listen_on_all {
+        Some(all_addresses(name.1))
+    } else {
+        resolver::look_up(std::slice::from_ref(name)).first().copied()
     }
 }
 

@@ -21,9 +21,9 @@ use crate::net::{resolver, socket_activation};
 use crate::sys::clock;
 
 /// Addresses that are tried at the same time; the others when one of these has failed.
-const TRIES_MAX: usize = 8;
+const ATTEMPTS_MAX: usize = 8;
 /// A server that is away for less than this may only be starting or restarting, in ms.
-const ABSENCE_MS_USUAL: i64 = 5_000;
+const OUTAGE_WARNING_MS: i64 = 5_000;
 /// How long a dial waits for a lookup before it tries the last known addresses, in ms. It does not try
 /// them at once, because they may belong to another host by now.
 pub(super) const SLOW_LOOKUP_MS: i64 = 300;
@@ -55,6 +55,7 @@ impl Peers {
         let due_ms = now_ms + self.connect_ms;
         self.links.insert(peer, Link::dialed(port, due_ms));
         self.wake_by(due_ms);
+
         let mut dialing = Dialing { names: names.clone(), ..Dialing::default() };
         for name in names {
             if let Some(addresses) = resolver::literals(std::slice::from_ref(&name)) {
@@ -62,10 +63,11 @@ impl Peers {
             } else {
                 match self.resolve(&name.0) {
                     Ok(()) => dialing.lookups.push(name),
-                    Err(e) => log::error!("peers: resolver_failed error={e}"),
+                    Err(error) => log::error!("peers: resolver_failed error={error}"),
                 }
             }
         }
+
         if !dialing.lookups.is_empty() {
             dialing.fallback_ms = Some(now_ms + SLOW_LOOKUP_MS);
             self.wake_by(now_ms + SLOW_LOOKUP_MS);
@@ -77,23 +79,24 @@ impl Peers {
     }
 
     /// Why the last dial of this address failed, if it did.
-    pub fn why_unreachable(&self, place: &(String, u16)) -> Option<&DialFailure> {
-        self.unreachable.why(place)
+    pub fn why_unreachable(&self, endpoint: &(String, u16)) -> Option<&DialFailure> {
+        self.unreachable.why(endpoint)
     }
 
     /// Records and logs a failed dial.
-    pub(super) fn note_unreachable(&mut self, peer: PeerId, why: &DialFailure) {
+    pub(super) fn note_unreachable(&mut self, peer: PeerId, failure: &DialFailure) {
         let Some(link) = self.links.get(&peer) else { return };
         let now_ms = clock::now().mono_ms;
-        for place in &link.dialing.names {
-            if let Some(for_ms) = self.unreachable.note(place, why, now_ms) {
-                let ((host, number), port) = (place, socket_activation::name_of(link.port));
-                let level = if for_ms < ABSENCE_MS_USUAL { Level::Info } else { Level::Warn };
+        for endpoint in &link.dialing.names {
+            if let Some(outage_ms) = self.unreachable.note(endpoint, failure, now_ms) {
+                let (host, port_number) = endpoint;
+                let port = socket_activation::name_of(link.port);
+                let level = if outage_ms < OUTAGE_WARNING_MS { Level::Info } else { Level::Warn };
                 log::log!(
                     level,
-                    "{PEER_NOT_REACHED} port={port} address={host}:{number} reason=\"{why}\" \
+                    "{PEER_NOT_REACHED} port={port} address={host}:{port_number} reason=\"{failure}\" \
                      for_s={}",
-                    for_ms / 1000
+                    outage_ms / 1000
                 );
             }
         }
@@ -109,8 +112,9 @@ impl Peers {
     }
 
     fn dials_with_lookups(&self) -> Vec<PeerId> {
-        let waits = |link: &Link| link.phase == Phase::Dialing && !link.dialing.lookups.is_empty();
-        self.links.iter().filter(|(_, link)| waits(link)).map(|(peer, _)| *peer).collect()
+        let is_waiting =
+            |link: &Link| link.phase == Phase::Dialing && !link.dialing.lookups.is_empty();
+        self.links.iter().filter(|(_, link)| is_waiting(link)).map(|(peer, _)| *peer).collect()
     }
 
     /// Continues the dials that were waiting for this host's addresses.
@@ -122,6 +126,7 @@ impl Peers {
         } else {
             known.addresses = addresses.to_vec();
         }
+
         for peer in self.dials_with_lookups() {
             let Some(Link { dialing, .. }) = self.links.get_mut(&peer) else { continue };
             for (name, port) in std::mem::take(&mut dialing.lookups) {
@@ -156,7 +161,7 @@ impl Peers {
     fn try_on(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let dialing = &mut link.dialing;
-        while dialing.tries.len() < TRIES_MAX
+        while dialing.tries.len() < ATTEMPTS_MAX
             && let Some(address) = dialing.rest.pop_front()
         {
             let mut socket = match TcpStream::connect(address) {
@@ -166,16 +171,17 @@ impl Peers {
                     continue;
                 }
             };
-            let both = Interest::READABLE | Interest::WRITABLE;
+            let interests = Interest::READABLE | Interest::WRITABLE;
             // All attempts share one token, so an event checks each of them.
-            if self.registry.register(&mut socket, token_of(peer), both).is_ok() {
+            if self.registry.register(&mut socket, token_of(peer), interests).is_ok() {
                 dialing.tries.push((address, socket));
             }
         }
+
         if dialing.tries.is_empty() && dialing.lookups.is_empty() {
-            let why =
+            let failure =
                 dialing.failed.map_or(DialFailure::UnknownHost, DialFailure::from_connect_error);
-            self.note_unreachable(peer, &why);
+            self.note_unreachable(peer, &failure);
             self.drop_link(peer);
         }
     }
@@ -186,50 +192,59 @@ impl Peers {
         let dialing = &mut link.dialing;
         let failed = &mut dialing.failed;
         dialing.tries.retain(|(_, socket)| match state_of(socket) {
-            State::Failed(why) => {
-                *failed = Some(why);
+            AttemptState::Failed(failure) => {
+                *failed = Some(failure);
                 false
             }
             _ => true,
         });
-        let there = dialing.tries.iter().position(|(_, socket)| state_of(socket) == State::There);
-        let Some(at) = there else { return self.try_on(peer) };
-        let (address, socket) = dialing.tries.swap_remove(at);
+        let connected = dialing
+            .tries
+            .iter()
+            .position(|(_, socket)| state_of(socket) == AttemptState::Connected);
+        let Some(index) = connected else {
+            self.try_on(peer);
+            return;
+        };
+
+        let (address, socket) = dialing.tries.swap_remove(index);
         // This closes the other attempts.
         let dialed = std::mem::take(&mut link.dialing);
         link.stream = Some(Stream::new(socket, self.keepalive));
         link.awaits_writable = true;
         link.address = Some(address);
         link.set_timeout(self.connect_ms);
-        let by_tls = self.secure.as_ref().is_some_and(|secure| secure.dials);
-        if by_tls || self.sasl.as_ref().is_some_and(|sasl| sasl.dials) {
+
+        let uses_tls = self.secure.as_ref().is_some_and(|secure| secure.dials);
+        if uses_tls || self.sasl.as_ref().is_some_and(|sasl| sasl.dials) {
             link.dialing.names = dialed.names;
         } else {
             self.unreachable.forget(&dialed.names);
         }
-        match by_tls {
-            true => self.begin_handshake(peer),
-            false => self.let_in(peer, None),
+        if uses_tls {
+            self.begin_handshake(peer);
+        } else {
+            self.let_in(peer, None);
         }
     }
 }
 
 /// How far an attempt is.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    UnderWay,
-    There,
+enum AttemptState {
+    InProgress,
+    Connected,
     Failed(ErrorKind),
 }
 
-fn state_of(socket: &TcpStream) -> State {
+fn state_of(socket: &TcpStream) -> AttemptState {
     match socket.take_error() {
         Ok(None) => match (socket.peer_addr(), socket.local_addr()) {
             // Dialing a local port without a listener can connect the socket to itself.
-            (Ok(there), Ok(here)) if there != here => State::There,
-            (Err(e), _) if e.kind() == ErrorKind::NotConnected => State::UnderWay,
-            _ => State::Failed(ErrorKind::ConnectionRefused),
+            (Ok(remote), Ok(local)) if remote != local => AttemptState::Connected,
+            (Err(error), _) if error.kind() == ErrorKind::NotConnected => AttemptState::InProgress,
+            _ => AttemptState::Failed(ErrorKind::ConnectionRefused),
         },
-        Ok(Some(e)) | Err(e) => State::Failed(e.kind()),
+        Ok(Some(error)) | Err(error) => AttemptState::Failed(error.kind()),
     }
 }

@@ -1,7 +1,7 @@
 //! SASL between two servers: its packets, and what either side answers to one.
 //!
 //! ```text
-//! long magic   int status   buffer token        status: 0 goes on, 1 success, -1 refused
+//! long magic   int status   buffer token        status: 0 in progress, 1 success, -1 refused
 //! ```
 //!
 //! The dialing server begins; on the election port it sends its initial message first. This module
@@ -25,13 +25,13 @@ use crate::sys::file::random_bytes;
 /// What each packet begins with.
 const MAGIC: [u8; 8] = [0x5f, 0x24, 0x35, 0x01, 0x35, 0x01, 0xed, 0xcc];
 /// Magic, status and length.
-const HEAD_BYTES: usize = 16;
+const HEADER_BYTES: usize = 16;
 /// Longest token in bytes. Windows makes no larger tickets.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
 /// Packets that a side takes from the other one at most.
 const PACKETS_MAX: u32 = 5;
 
-const GOES_ON: i32 = 0;
+const IN_PROGRESS: i32 = 0;
 const DONE: i32 = 1;
 const REFUSED: i32 = -1;
 
@@ -58,31 +58,32 @@ impl Packet {
         if !may_begin(input) {
             return Err("it sends something else than SASL".to_owned());
         }
-        let Some((head, rest)) = input.split_first_chunk::<HEAD_BYTES>() else { return Ok(None) };
+        let Some((head, rest)) = input.split_first_chunk::<HEADER_BYTES>() else { return Ok(None) };
         let mut reader = Reader::new(&head[MAGIC.len()..]);
-        let (status, length) = (reader.int("status"), reader.int("length"));
-        let (status, length) = (status.expect("it is there"), length.expect("it is there"));
+        let status = reader.int("status").expect("the header is complete");
+        let length = reader.int("length").expect("the header is complete");
+
         // A null token counts as an empty one.
         let length = if length == -1 { Ok(0) } else { usize::try_from(length) };
         let Some(length) = length.ok().filter(|length| *length <= TOKEN_BYTES_MAX) else {
             return Err(format!("its token has more than {TOKEN_BYTES_MAX} bytes"));
         };
         let Some(token) = rest.get(..length).map(<[u8]>::to_vec) else { return Ok(None) };
-        input.drain(..HEAD_BYTES + length);
+        input.drain(..HEADER_BYTES + length);
         Ok(Some(Packet { status, token }))
     }
 }
 
 /// Whether the input may be the beginning of a packet.
 pub fn may_begin(input: &[u8]) -> bool {
-    let seen = input.len().min(MAGIC.len());
-    input[..seen] == MAGIC[..seen]
+    let length = input.len().min(MAGIC.len());
+    input[..length] == MAGIC[..length]
 }
 
 /// Whether the first bytes of a connection hold a packet.
 pub fn is_in(bytes: &[u8], port: Port) -> bool {
-    let after = opening_length(bytes, port).ok().flatten().and_then(|length| bytes.get(length..));
-    after.is_some_and(|rest| rest.starts_with(&MAGIC))
+    let Ok(Some(length)) = opening_length(bytes, port) else { return false };
+    bytes.get(length..).is_some_and(|rest| rest.starts_with(&MAGIC))
 }
 
 /// The length of the initial message before the packets. `None` when it is incomplete.
@@ -104,11 +105,11 @@ pub fn refusal() -> Vec<u8> {
 
 /// One side of an exchange.
 pub struct Party {
-    side: Side,
+    role: ExchangeRole,
     packets: u32,
 }
 
-enum Side {
+enum ExchangeRole {
     VerifiesPassword(digest::Server, Arc<Users>),
     VerifiesTicket(Box<gssapi::Server>),
     HasPassword(digest::Client),
@@ -138,13 +139,14 @@ impl Party {
     /// # Errors
     /// When there are no random numbers.
     pub fn accepting(logins: &Logins) -> io::Result<Party> {
-        let side = match &logins.others {
-            Others::DigestMd5(users) => {
-                Side::VerifiesPassword(digest::Server::quorum(random_bytes()?), Arc::clone(users))
-            }
-            Others::Gssapi(acceptor) => Side::VerifiesTicket(Box::new(acceptor.open())),
+        let role = match &logins.others {
+            Others::DigestMd5(users) => ExchangeRole::VerifiesPassword(
+                digest::Server::quorum(random_bytes()?),
+                Arc::clone(users),
+            ),
+            Others::Gssapi(acceptor) => ExchangeRole::VerifiesTicket(Box::new(acceptor.open())),
         };
-        Ok(Party { side, packets: 0 })
+        Ok(Party { role, packets: 0 })
     }
 
     /// The side that authenticates to the server on `host`.
@@ -152,23 +154,26 @@ impl Party {
     /// # Errors
     /// When there are no random numbers.
     pub fn dialling(logins: &Logins, host: &str) -> io::Result<Party> {
-        let side = match &logins.own {
-            Own::DigestMd5(user, password) => {
-                Side::HasPassword(digest::Client::new(user, password, random_bytes()?, QUORUM))
-            }
-            Own::Gssapi(tickets) => Side::HasTicket(Box::new(tickets.to(host).open())),
+        let role = match &logins.own {
+            Own::DigestMd5(user, password) => ExchangeRole::HasPassword(digest::Client::new(
+                user,
+                password,
+                random_bytes()?,
+                QUORUM,
+            )),
+            Own::Gssapi(tickets) => ExchangeRole::HasTicket(Box::new(tickets.to(host).open())),
         };
-        Ok(Party { side, packets: 0 })
+        Ok(Party { role, packets: 0 })
     }
 
     /// Whether a step reads files or asks a KDC, so that it belongs on a helper thread.
     pub fn is_slow(&self) -> bool {
-        matches!(self.side, Side::VerifiesTicket(_) | Side::HasTicket(_))
+        matches!(self.role, ExchangeRole::VerifiesTicket(_) | ExchangeRole::HasTicket(_))
     }
 
     /// The first packet of the side that has dialled.
     pub fn begin(&mut self) -> Action {
-        self.answer(&Packet { status: GOES_ON, token: Vec::new() }, &Hosts::default())
+        self.answer(&Packet { status: IN_PROGRESS, token: Vec::new() }, &Hosts::default())
     }
 
     /// Takes a packet of the other side. `hosts`: those of the members.
@@ -181,50 +186,54 @@ impl Party {
     }
 
     fn answer(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
-        let verified = match &mut self.side {
-            Side::VerifiesPassword(server, users) => server.step(users, &packet.token),
-            Side::VerifiesTicket(server) => match server.step(&packet.token) {
+        let verified = match &mut self.role {
+            ExchangeRole::VerifiesPassword(server, users) => server.step(users, &packet.token),
+            ExchangeRole::VerifiesTicket(server) => match server.step(&packet.token) {
                 Step::Done { token, id } => match hosts.check(&id) {
                     Ok(()) => Step::Done { token, id },
-                    Err(why) => Step::Refused(why),
+                    Err(reason) => Step::Refused(reason),
                 },
                 step => step,
             },
-            Side::HasPassword(client) => return as_client(packet, |token| client.step(token)),
-            Side::HasTicket(client) => return as_client(packet, |token| client.step(token)),
+            ExchangeRole::HasPassword(client) => {
+                return client_step(packet, |token| client.step(token));
+            }
+            ExchangeRole::HasTicket(client) => {
+                return client_step(packet, |token| client.step(token));
+            }
         };
         match verified {
-            Step::Continue(token) => Action::Sends(Packet::bytes(GOES_ON, Some(&token))),
+            Step::Continue(token) => Action::Sends(Packet::bytes(IN_PROGRESS, Some(&token))),
             Step::Done { token, .. } => Action::Agrees(Packet::bytes(DONE, token.as_deref())),
-            Step::Refused(why) => self.refuse(why),
+            Step::Refused(reason) => self.refuse(reason),
         }
     }
 
-    fn refuse(&self, why: String) -> Action {
-        let bytes = match self.side {
-            Side::VerifiesPassword(..) | Side::VerifiesTicket(_) => refusal(),
-            Side::HasPassword(_) | Side::HasTicket(_) => Vec::new(),
+    fn refuse(&self, reason: String) -> Action {
+        let bytes = match self.role {
+            ExchangeRole::VerifiesPassword(..) | ExchangeRole::VerifiesTicket(_) => refusal(),
+            ExchangeRole::HasPassword(_) | ExchangeRole::HasTicket(_) => Vec::new(),
         };
-        Action::Refuses(bytes, why)
+        Action::Refuses(bytes, reason)
     }
 }
 
 /// What the side that has dialled does after a packet.
-fn as_client(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Action {
-    let refuses = |why: &str| Action::Refuses(Vec::new(), why.to_owned());
-    if packet.status != GOES_ON && packet.status != DONE {
-        return refuses(
+fn client_step(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Action {
+    let refuse = |reason: &str| Action::Refuses(Vec::new(), reason.to_owned());
+    if packet.status != IN_PROGRESS && packet.status != DONE {
+        return refuse(
             "it refuses the password or the ticket that this server has for others; its log has the \
              reason: correct the section for learners here, or that for servers there",
         );
     }
     match (step(&packet.token), packet.status) {
-        (ClientStep::Continue(token), GOES_ON) => {
-            Action::Sends(Packet::bytes(GOES_ON, Some(&token)))
+        (ClientStep::Continue(token), IN_PROGRESS) => {
+            Action::Sends(Packet::bytes(IN_PROGRESS, Some(&token)))
         }
         (ClientStep::Done, DONE) => Action::Agrees(Vec::new()),
-        (ClientStep::Refused(why), _) => Action::Refuses(Vec::new(), why),
-        _ => refuses("it ends the SASL exchange too early or too late"),
+        (ClientStep::Refused(reason), _) => Action::Refuses(Vec::new(), reason),
+        _ => refuse("it ends the SASL exchange too early or too late"),
     }
 }
 
@@ -241,7 +250,8 @@ mod tests {
     const ANSWER: &str = "rspauth=d9274e337bea575ffc62d36b1e5090c8";
 
     fn packet(head: &str, token: &str) -> Vec<u8> {
-        let head = (0..head.len()).step_by(2).map(|at| u8::from_str_radix(&head[at..at + 2], 16));
+        let head =
+            (0..head.len()).step_by(2).map(|index| u8::from_str_radix(&head[index..index + 2], 16));
         head.map(Result::unwrap).chain(token.bytes()).collect()
     }
 
@@ -249,9 +259,9 @@ mod tests {
     fn recorded() -> [[Vec<u8>; 2]; 2] {
         let uri = "zookeeper-quorum/zk-quorum-sasl-md5";
         let response = format!(
-            "charset=utf-8,username=\"zk\",realm=\"zk-quorum-sasl-md5\",nonce=\"{NONCE}\",nc=00000001,\
-             cnonce=\"{CNONCE}\",digest-uri=\"{uri}\",maxbuf=65536,response={RESPONSE},qop=auth,\
-             authzid=\"zk\""
+            "charset=utf-8,username=\"zk\",realm=\"zk-quorum-sasl-md5\",nonce=\"{NONCE}\",\
+             nc=00000001,cnonce=\"{CNONCE}\",digest-uri=\"{uri}\",maxbuf=65536,\
+             response={RESPONSE},qop=auth,authzid=\"zk\""
         );
         let challenge = format!(
             "realm=\"zk-quorum-sasl-md5\",nonce=\"{NONCE}\",charset=utf-8,algorithm=md5-sess"
@@ -267,7 +277,7 @@ mod tests {
         [learner, leader]
     }
 
-    fn chance(text: &str) -> [u8; 30] {
+    fn decode_nonce(text: &str) -> [u8; 30] {
         let bytes = base64::engine::general_purpose::STANDARD.decode(text).unwrap();
         bytes.try_into().unwrap()
     }
@@ -275,8 +285,8 @@ mod tests {
     fn verify(user: &str) -> Party {
         let mut users = Users::default();
         users.add_lines(&format!("{user}:quorumsecret")).unwrap();
-        let server = digest::Server::quorum(chance(NONCE));
-        Party { side: Side::VerifiesPassword(server, Arc::new(users)), packets: 0 }
+        let server = digest::Server::quorum(decode_nonce(NONCE));
+        Party { role: ExchangeRole::VerifiesPassword(server, Arc::new(users)), packets: 0 }
     }
 
     fn take(party: &mut Party, bytes: &[u8]) -> Action {
@@ -289,8 +299,8 @@ mod tests {
     #[test]
     fn both_sides_send_what_apaches_servers_send() {
         let [learner, leader] = recorded();
-        let client = digest::Client::new("zk", "quorumsecret", chance(CNONCE), QUORUM);
-        let mut own = Party { side: Side::HasPassword(client), packets: 0 };
+        let client = digest::Client::new("zk", "quorumsecret", decode_nonce(CNONCE), QUORUM);
+        let mut own = Party { role: ExchangeRole::HasPassword(client), packets: 0 };
         assert_eq!(own.begin(), Action::Sends(learner[0].clone()));
         assert_eq!(take(&mut own, &leader[0]), Action::Sends(learner[1].clone()));
         assert_eq!(take(&mut own, &leader[1]), Action::Agrees(Vec::new()));
@@ -305,14 +315,14 @@ mod tests {
         let mut other = verify("somebody");
         take(&mut other, &learner[0]);
         let refusal = packet("5f2435013501edccffffffff00000000", "");
-        let why = "no such user: zk".to_owned();
-        assert_eq!(take(&mut other, &learner[1]), Action::Refuses(refusal.clone(), why));
-        let client = digest::Client::new("zk", "other", chance(CNONCE), QUORUM);
-        let mut own = Party { side: Side::HasPassword(client), packets: 0 };
+        let reason = "no such user: zk".to_owned();
+        assert_eq!(take(&mut other, &learner[1]), Action::Refuses(refusal.clone(), reason));
+        let client = digest::Client::new("zk", "other", decode_nonce(CNONCE), QUORUM);
+        let mut own = Party { role: ExchangeRole::HasPassword(client), packets: 0 };
         own.begin();
         take(&mut own, &leader[0]);
-        let Action::Refuses(last, why) = take(&mut own, &refusal) else { panic!("it goes on") };
-        assert!(last.is_empty() && why.contains("its log has the reason"), "{why}");
+        let Action::Refuses(last, reason) = take(&mut own, &refusal) else { panic!("it goes on") };
+        assert!(last.is_empty() && reason.contains("its log has the reason"), "{reason}");
         let mut long = Party { packets: PACKETS_MAX, ..verify("zk") };
         assert!(matches!(take(&mut long, &learner[0]), Action::Refuses(..)));
     }

@@ -11,19 +11,19 @@ use zk_core::Members;
 /// The hosts of the server list.
 #[derive(Clone, Debug, Default)]
 pub struct Hosts {
-    in_force: BTreeSet<String>,
+    active: BTreeSet<String>,
     proposed: BTreeSet<String>,
 }
 
 impl Hosts {
     /// Those of a server that starts.
-    pub fn new(in_force: &Members, proposed: Option<&Members>) -> Hosts {
-        Hosts { in_force: named(in_force), proposed: proposed.map(named).unwrap_or_default() }
+    pub fn new(active: &Members, proposed: Option<&Members>) -> Hosts {
+        Hosts { active: host_names(active), proposed: proposed.map(host_names).unwrap_or_default() }
     }
 
     /// Adds the hosts of a proposed configuration.
     pub fn propose(&mut self, members: &Members) {
-        self.proposed = named(members);
+        self.proposed = host_names(members);
     }
 
     /// Keeps only the hosts of this configuration, which is now in force.
@@ -38,16 +38,20 @@ impl Hosts {
     pub fn check(&self, principal: &str) -> Result<(), String> {
         // A backslash escapes a separator within a part, and no host name contains one.
         let parts: Vec<&str> = principal.split(['/', '@']).collect();
-        let ([_, host, _], false) = (&parts[..], principal.contains('\\')) else {
-            return Err(format!(
-                "the principal {} names no host; give that server one such as zkquorum/zk1@REALM",
-                principal.escape_debug()
-            ));
+        let host = match parts[..] {
+            [_, host, _] if !principal.contains('\\') => host,
+            _ => {
+                return Err(format!(
+                    "the principal {} names no host; give that server one such as zkquorum/zk1@REALM",
+                    principal.escape_debug()
+                ));
+            }
         };
-        if self.in_force.contains(*host) || self.proposed.contains(*host) {
+        if self.active.contains(host) || self.proposed.contains(host) {
             return Ok(());
         }
-        let known: Vec<&str> = self.in_force.union(&self.proposed).map(String::as_str).collect();
+
+        let known: Vec<&str> = self.active.union(&self.proposed).map(String::as_str).collect();
         Err(format!(
             "the principal {} is of no host in the server list, which has {}; give that server the \
              principal of its host there",
@@ -57,10 +61,10 @@ impl Hosts {
     }
 }
 
-fn named(members: &Members) -> BTreeSet<String> {
-    let places =
+fn host_names(members: &Members) -> BTreeSet<String> {
+    let endpoints =
         members.servers.values().flat_map(|member| member.quorum.iter().chain(&member.election));
-    places.map(|(host, _)| host.clone()).collect()
+    endpoints.map(|(host, _)| host.clone()).collect()
 }
 
 #[cfg(test)]
@@ -92,8 +96,8 @@ mod tests {
         ] {
             assert!(hosts.check(bad).is_err(), "{bad}");
         }
-        let why = hosts.check("bob/host1@R").unwrap_err();
-        assert!(why.contains("the server list, which has 10.0.0.2, zk1; "), "{why}");
+        let reason = hosts.check("bob/host1@R").unwrap_err();
+        assert!(reason.contains("the server list, which has 10.0.0.2, zk1; "), "{reason}");
         hosts.propose(&list(["zk1", "zk3"]));
         assert_eq!(hosts.check("zkquorum/zk3@R"), Ok(()), "it joins");
         assert_eq!(hosts.check("zkquorum/10.0.0.2@R"), Ok(()), "it has not left yet");

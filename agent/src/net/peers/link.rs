@@ -73,7 +73,7 @@ pub(super) struct Authentication {
     /// What the core sends meanwhile.
     pub held: Output,
     /// What the certificate of the other side names. The core does not know it yet.
-    pub shown: Option<PeerCertificate>,
+    pub certificate: Option<PeerCertificate>,
     /// The core wants the connection closed once everything has left.
     pub closes: bool,
 }
@@ -143,10 +143,10 @@ impl Link {
     }
 
     /// An accepted connection, which must send its first bytes by `due_ms`.
-    pub fn accepted(stream: Stream, from: SocketAddr, port: Port, due_ms: i64) -> Link {
+    pub fn accepted(stream: Stream, address: SocketAddr, port: Port, due_ms: i64) -> Link {
         Link {
             stream: Some(stream),
-            address: Some(from),
+            address: Some(address),
             accepted: true,
             phase: Phase::Undecided,
             ..Link::dialed(port, due_ms)
@@ -165,11 +165,12 @@ impl Link {
     pub fn read(&mut self, buffer: &mut [u8]) -> Option<usize> {
         self.io.hung_up |= self.broken;
         match self.stream.as_mut()?.read(buffer, &mut self.io).ok()? {
-            Some(count) => (count > 0).then_some(count),
+            Some(0) => None,
+            Some(count) => Some(count),
             None => {
                 // The reported end was that of another address that was tried.
                 self.io.hung_up = false;
-                (!self.broken).then_some(0)
+                if self.broken { None } else { Some(0) }
             }
         }
     }
@@ -182,17 +183,23 @@ impl Link {
     pub fn send(&mut self, registry: &Registry, token: Token) -> io::Result<bool> {
         let Some(stream) = &mut self.stream else { return Ok(true) };
         let written = self.output.flush(stream)?;
-        let all = match stream.flush() {
+        let is_drained = match stream.flush() {
             Err(error) if error.kind() == ErrorKind::WouldBlock => false,
-            flushed => flushed.map(|()| written)?,
+            Err(error) => return Err(error),
+            Ok(()) => written,
         };
+
         let socket = stream.socket();
-        if self.awaits_writable == all {
-            let both = Interest::READABLE | Interest::WRITABLE;
-            registry.reregister(socket, token, if all { Interest::READABLE } else { both })?;
-            self.awaits_writable = !all;
+        if self.awaits_writable == is_drained {
+            let interests = if is_drained {
+                Interest::READABLE
+            } else {
+                Interest::READABLE | Interest::WRITABLE
+            };
+            registry.reregister(socket, token, interests)?;
+            self.awaits_writable = !is_drained;
         }
-        Ok(all)
+        Ok(is_drained)
     }
 
     /// Bytes that the core has sent and the kernel has not taken.
@@ -211,11 +218,11 @@ impl Link {
     /// Why TLS has ended the connection, if it has. With TLS 1.3 the other side may refuse our certificate
     /// after the handshake.
     pub fn tls_fault(&mut self) -> Option<String> {
-        let (socket, sealed) = self.stream.as_mut()?.parts();
-        let sealed = sealed?;
+        let (socket, tls) = self.stream.as_mut()?.parts();
+        let tls = tls?;
         // An alert may wait.
-        let _ = sealed.flush(socket);
-        sealed.shake().err().map(|error| error.to_string())
+        let _ = tls.flush(socket);
+        tls.shake().err().map(|error| error.to_string())
     }
 
     /// Shuts down our half.

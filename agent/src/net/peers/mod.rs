@@ -139,8 +139,8 @@ impl Peers {
         registry: &Registry,
         wake: &Wake,
     ) -> io::Result<Peers> {
-        for (at, (_, listener)) in listeners.iter_mut().enumerate() {
-            registry.register(listener.source(), Token(TOKENS + at), Interest::READABLE)?;
+        for (index, (_, listener)) in listeners.iter_mut().enumerate() {
+            registry.register(listener.source(), Token(TOKENS + index), Interest::READABLE)?;
         }
         Ok(Peers {
             registry: registry.try_clone()?,
@@ -188,30 +188,29 @@ impl Peers {
 
     /// Handles an event of the poll for one of the peers' tokens.
     pub fn on_event(&mut self, token: usize, event: &Event) {
-        let at = token - TOKENS;
-        if at < LISTENERS_MAX {
-            if let Some((_, listener)) = self.listeners.get_mut(at) {
+        let index = token - TOKENS;
+        if index < LISTENERS_MAX {
+            if let Some((_, listener)) = self.listeners.get_mut(index) {
                 listener.on_ready();
             }
             return;
         }
-        let peer = PeerId(((at - LISTENERS_MAX) as u64).rotate_right(1));
+
+        let peer = PeerId(((index - LISTENERS_MAX) as u64).rotate_right(1));
         let Some(link) = self.links.get_mut(&peer) else { return };
-        if link.phase == Phase::Dialing {
-            return self.look_if_connected(peer);
-        }
-        if link.phase == Phase::Authenticating {
-            return self.go_on_authenticating(peer);
-        }
-        if link.is_arriving() {
-            return self.go_on(peer);
-        }
-        let unblocked = event.is_writable() && std::mem::take(&mut link.io.blocked);
-        if link.io.on_event(event) {
-            self.make_ready(peer);
-        }
-        if unblocked {
-            self.make_dirty(peer);
+        match link.phase {
+            Phase::Dialing => self.look_if_connected(peer),
+            Phase::Undecided | Phase::Shaking | Phase::Computing => self.go_on(peer),
+            Phase::Authenticating => self.go_on_authenticating(peer),
+            Phase::Open | Phase::Closing => {
+                let unblocked = event.is_writable() && std::mem::take(&mut link.io.blocked);
+                if link.io.on_event(event) {
+                    self.make_ready(peer);
+                }
+                if unblocked {
+                    self.make_dirty(peer);
+                }
+            }
         }
     }
 
@@ -250,14 +249,18 @@ impl Peers {
         if link.phase == Phase::Closing || link.broken || bytes.is_empty() {
             return;
         }
+
         let queued = link.queued_bytes();
         if queued + bytes.len() > self.output_bytes_max {
             let address = link.address.map_or(String::new(), |address| address.to_string());
             log::warn!("peers: overflow peer={peer} address={address} queued={queued}");
-            return self.drop_link(peer);
+            self.drop_link(peer);
+            return;
         }
+
         if link.phase == Phase::Authenticating {
-            return self.hold(peer, bytes);
+            self.hold(peer, bytes);
+            return;
         }
         link.output.push(bytes);
         link.sends += 1;
@@ -296,11 +299,11 @@ impl Peers {
 
     /// Begins a turn: takes the results of helpers, accepts connections, and handles timeouts.
     pub fn begin_turn(&mut self, now_ms: i64) {
-        while let Some((wants, addresses)) = self.resolver.next_found() {
-            match wants {
+        while let Some((lookup, addresses)) = self.resolver.next_found() {
+            match lookup {
                 Lookup::Peer(host) => self.on_resolved(&host, &addresses),
-                Lookup::Listen(port, place) => {
-                    self.on_place_found(port, place, &addresses, now_ms);
+                Lookup::Listen(port, endpoint) => {
+                    self.on_place_found(port, endpoint, &addresses, now_ms);
                 }
             }
         }
@@ -308,9 +311,10 @@ impl Peers {
             self.shake_hands(now_ms);
         }
         self.take_sasl_results();
+
         self.bind_moved(now_ms);
-        for at in 0..self.listeners.len() {
-            self.accept(at, now_ms);
+        for index in 0..self.listeners.len() {
+            self.accept(index, now_ms);
         }
         if now_ms >= self.due_ms {
             self.expire(now_ms);
@@ -318,31 +322,36 @@ impl Peers {
         self.reads_left = self.ready.len() * READS_PER_TURN;
     }
 
-    fn accept(&mut self, at: usize, now_ms: i64) {
-        while self.listeners[at].1.has_work(now_ms) {
-            let (port, listener) = &mut self.listeners[at];
+    fn accept(&mut self, index: usize, now_ms: i64) {
+        while self.listeners[index].1.has_work(now_ms) {
+            let (port, listener) = &mut self.listeners[index];
             let port = *port;
-            let (mut socket, from) = match listener.accept(now_ms) {
+            let (mut socket, address) = match listener.accept(now_ms) {
                 Ok(Some(accepted)) => accepted,
                 Ok(None) => return,
-                Err(e) => return log::warn!("peers: accept_failed error={e}"),
+                Err(error) => {
+                    log::warn!("peers: accept_failed error={error}");
+                    return;
+                }
             };
             if self.accepted >= ACCEPTED_MAX {
                 if !std::mem::replace(&mut self.full, true) {
-                    log::warn!("peers: full connections={} refused={from}", self.accepted);
+                    log::warn!("peers: full connections={} refused={address}", self.accepted);
                 }
                 reset_on_close(&socket);
                 continue;
             }
+
             let peer = PeerId(self.next_accepted);
             self.next_accepted += 1;
             let token = token_of(peer);
-            if let Err(e) = self.registry.register(&mut socket, token, Interest::READABLE) {
-                log::warn!("peers: register_failed error={e}");
+            if let Err(error) = self.registry.register(&mut socket, token, Interest::READABLE) {
+                log::warn!("peers: register_failed error={error}");
                 continue;
             }
+
             let stream = Stream::new(socket, self.keepalive);
-            let mut link = Link::accepted(stream, from, port, now_ms + FIRST_BYTE_MS);
+            let mut link = Link::accepted(stream, address, port, now_ms + FIRST_BYTE_MS);
             link.set_timeout(self.connect_ms);
             self.links.insert(peer, link);
             self.accepted += 1;
@@ -354,22 +363,23 @@ impl Peers {
     }
 
     fn expire(&mut self, now_ms: i64) {
-        let late = |link: &Link| link.due_ms <= now_ms;
-        let late: Vec<PeerId> =
-            self.links.iter().filter(|(_, link)| late(link)).map(|(peer, _)| *peer).collect();
-        for peer in late {
-            match self.links.get(&peer).is_some_and(Link::is_arriving) {
-                true => self.give_up_late(peer),
-                false => self.drop_link(peer),
+        let overdue = self.links.iter().filter(|(_, link)| link.due_ms <= now_ms);
+        let expired: Vec<PeerId> = overdue.map(|(peer, _)| *peer).collect();
+        for peer in expired {
+            if self.links.get(&peer).is_some_and(Link::is_arriving) {
+                self.give_up_late(peer);
+            } else {
+                self.drop_link(peer);
             }
         }
+
         let due_ms = self.links.values().map(|link| link.due_ms).min().unwrap_or(i64::MAX);
         self.due_ms = due_ms.min(self.moves_due_ms());
         self.bypass_slow_lookups(now_ms);
     }
 
     /// The next event for the core in this turn. While `held`, no connection is read.
-    pub fn next(&mut self, held: bool) -> Option<PeerEvent<'_>> {
+    pub fn next(&mut self, is_paused: bool) -> Option<PeerEvent<'_>> {
         while let Some(event) = self.events.pop_front() {
             // The core may have closed a dialed connection meanwhile.
             let is_known = |peer| self.links.get(peer).is_some_and(Link::is_known_to_core);
@@ -377,7 +387,8 @@ impl Peers {
                 return Some(event);
             }
         }
-        while self.reads_left > 0 && !held {
+
+        while self.reads_left > 0 && !is_paused {
             let peer = self.ready.pop_front()?;
             self.reads_left -= 1;
             let Some(link) = self.links.get_mut(&peer) else { continue };
@@ -392,6 +403,7 @@ impl Peers {
             if link.phase == Phase::Authenticating {
                 continue;
             }
+
             let Some(count) = link.read(&mut self.buffer) else {
                 self.note_end(peer);
                 self.forget(peer);
@@ -399,9 +411,9 @@ impl Peers {
             };
             if link.accepted && link.is_open() && count > 0 {
                 if link.due_ms != i64::MAX
-                    && let Some(why) = secure::why_unexpected(link, &self.buffer[..count])
+                    && let Some(reason) = secure::why_unexpected(link, &self.buffer[..count])
                 {
-                    self.note_refused(peer, why);
+                    self.note_refused(peer, reason);
                     self.forget(peer);
                     return Some(PeerEvent::Closed(peer));
                 }
@@ -410,11 +422,12 @@ impl Peers {
             if count > 0 && !link.dialing.names.is_empty() {
                 self.unreachable.forget(&std::mem::take(&mut link.dialing.names));
             }
-            let open = link.is_open();
+
+            let is_open = link.is_open();
             if link.io.readable {
                 self.make_ready(peer);
             }
-            if open && count > 0 {
+            if is_open && count > 0 {
                 return Some(PeerEvent::Bytes(peer, &self.buffer[..count]));
             }
         }
@@ -474,9 +487,9 @@ impl Peers {
     }
 
     /// Whether there is something to do at once. While `held`, no connection is read.
-    pub fn has_work(&self, now_ms: i64, held: bool) -> bool {
+    pub fn has_work(&self, now_ms: i64, is_paused: bool) -> bool {
         !self.events.is_empty()
-            || (!self.ready.is_empty() && !held)
+            || (!self.ready.is_empty() && !is_paused)
             || !self.dirty.is_empty()
             || !self.drained.is_empty()
             || self.listeners.iter().any(|(_, listener)| listener.has_work(now_ms))
@@ -491,8 +504,9 @@ impl Peers {
 
     /// Its listeners that no socket unit holds, for the service manager to keep.
     pub fn own_fds(&self, port: Port) -> impl Iterator<Item = BorrowedFd<'_>> {
-        let of_port = self.listeners.iter().filter(move |(of, _)| *of == port);
-        of_port.filter_map(|(_, listener)| listener.own_fd())
+        let listeners =
+            self.listeners.iter().filter(move |(listener_port, _)| *listener_port == port);
+        listeners.filter_map(|(_, listener)| listener.own_fd())
     }
 
     /// Whether a listener was opened or closed since the last call.

@@ -19,19 +19,19 @@ use crate::net::{Listener, resolver, socket_activation};
 use crate::settings::PeerSettings;
 
 /// Time between two attempts to bind a port, in ms.
-const PAUSE_MS: i64 = 1000;
+const RETRY_INTERVAL_MS: i64 = 1000;
 /// Time between two lookups of a name at which this server listens, in ms.
-const LOOKUP_PAUSE_MS: i64 = 5000;
+const LOOKUP_INTERVAL_MS: i64 = 5000;
 
 /// Where this server listens, and where it should.
 #[derive(Debug)]
 pub(super) struct Moves {
-    everywhere: bool,
+    listen_on_all: bool,
     /// The addresses of the listeners, in their order.
     places: Vec<HostPort>,
     wanted: Vec<(Port, HostPort)>,
     /// Addresses whose names are being looked up.
-    asked: Vec<(Port, HostPort)>,
+    resolving: Vec<(Port, HostPort)>,
     /// When to look up and bind the wanted addresses again.
     due_ms: Option<i64>,
     /// A listener was opened or closed.
@@ -43,14 +43,14 @@ pub(super) struct Moves {
 impl Moves {
     /// What is bound at the start.
     pub fn new(settings: &PeerSettings) -> Moves {
-        let everywhere = settings.listen_on_all;
-        let places =
-            places(&settings.election, everywhere).chain(places(&settings.quorum, everywhere));
+        let listen_on_all = settings.listen_on_all;
+        let places = places(&settings.election, listen_on_all)
+            .chain(places(&settings.quorum, listen_on_all));
         Moves {
-            everywhere,
+            listen_on_all,
             places: places.cloned().collect(),
             wanted: Vec::new(),
-            asked: Vec::new(),
+            resolving: Vec::new(),
             due_ms: None,
             moved: false,
             failures: Unreachable::default(),
@@ -62,8 +62,8 @@ impl Moves {
         std::mem::take(&mut self.moved)
     }
 
-    fn same(&self, a: &HostPort, b: &HostPort) -> bool {
-        a.1 == b.1 && (self.everywhere || a.0 == b.0)
+    fn is_same_endpoint(&self, a: &HostPort, b: &HostPort) -> bool {
+        a.1 == b.1 && (self.listen_on_all || a.0 == b.0)
     }
 }
 
@@ -81,12 +81,12 @@ fn has_moved(listener: &Listener, addresses: &[SocketAddr]) -> bool {
 impl Peers {
     /// Listens at exactly these addresses, as soon as they can be bound.
     pub fn listen_at(&mut self, election: &[HostPort], quorum: &[HostPort]) {
-        let everywhere = self.moves.everywhere;
-        let of = |port, names: &[HostPort]| -> Vec<(Port, HostPort)> {
-            places(names, everywhere).map(|place| (port, place.clone())).collect()
+        let listen_on_all = self.moves.listen_on_all;
+        let endpoints_for = |port, names: &[HostPort]| -> Vec<(Port, HostPort)> {
+            places(names, listen_on_all).map(|endpoint| (port, endpoint.clone())).collect()
         };
-        self.moves.wanted = of(Port::Election, election);
-        self.moves.wanted.extend(of(Port::Quorum, quorum));
+        self.moves.wanted = endpoints_for(Port::Election, election);
+        self.moves.wanted.extend(endpoints_for(Port::Quorum, quorum));
         self.moves.due_ms = Some(0);
         self.wake_by(0);
     }
@@ -97,19 +97,19 @@ impl Peers {
             return;
         }
         self.moves.due_ms = None;
-        for (port, place) in self.moves.wanted.clone() {
-            if self.moves.asked.contains(&(port, place.clone())) {
+        for (port, endpoint) in self.moves.wanted.clone() {
+            if self.moves.resolving.contains(&(port, endpoint.clone())) {
                 continue;
             }
-            if self.moves.everywhere {
-                self.try_at(port, place.clone(), &[all_addresses(place.1)], now_ms);
-            } else if let Some(literal) = resolver::literals(std::slice::from_ref(&place)) {
-                self.try_at(port, place, &literal, now_ms);
+            if self.moves.listen_on_all {
+                self.try_at(port, endpoint.clone(), &[all_addresses(endpoint.1)], now_ms);
+            } else if let Some(literal) = resolver::literals(std::slice::from_ref(&endpoint)) {
+                self.try_at(port, endpoint, &literal, now_ms);
             } else {
-                let wants = Lookup::Listen(port, place.clone());
-                match self.resolver.ask(wants, place.clone()) {
-                    Ok(()) => self.moves.asked.push((port, place)),
-                    Err(error) => self.try_later(port, &place, &error.to_string(), now_ms),
+                let lookup = Lookup::Listen(port, endpoint.clone());
+                match self.resolver.ask(lookup, endpoint.clone()) {
+                    Ok(()) => self.moves.resolving.push((port, endpoint)),
+                    Err(error) => self.try_later(port, &endpoint, &error.to_string(), now_ms),
                 }
             }
         }
@@ -119,16 +119,16 @@ impl Peers {
     pub(super) fn on_place_found(
         &mut self,
         port: Port,
-        place: HostPort,
+        endpoint: HostPort,
         addresses: &[SocketAddr],
         now_ms: i64,
     ) {
-        let found = (port, place);
-        self.moves.asked.retain(|asked| *asked != found);
+        let resolved = (port, endpoint);
+        self.moves.resolving.retain(|resolving| *resolving != resolved);
         // It may have been moved again meanwhile.
-        if self.moves.wanted.contains(&found) {
-            self.try_at(port, found.1, addresses, now_ms);
-            self.look_again_by(now_ms + LOOKUP_PAUSE_MS);
+        if self.moves.wanted.contains(&resolved) {
+            self.try_at(port, resolved.1, addresses, now_ms);
+            self.look_again_by(now_ms + LOOKUP_INTERVAL_MS);
         }
     }
 
@@ -137,64 +137,80 @@ impl Peers {
         self.wake_by(due_ms);
     }
 
-    fn listener_at(&self, port: Port, place: &HostPort) -> Option<usize> {
+    fn listener_at(&self, port: Port, endpoint: &HostPort) -> Option<usize> {
         let mut open = self.moves.places.iter().zip(&self.listeners);
-        open.position(|(p, (of, l))| *of == port && self.moves.same(p, place) && !l.is_closed())
+        open.position(|(bound, (listener_port, listener))| {
+            *listener_port == port
+                && self.moves.is_same_endpoint(bound, endpoint)
+                && !listener.is_closed()
+        })
     }
 
-    fn close_listener(&mut self, at: usize) {
-        let (port, listener) = &mut self.listeners[at];
+    fn close_listener(&mut self, index: usize) {
+        let (port, listener) = &mut self.listeners[index];
         log::info!("peers: closed port={port:?} address={}", listener.address());
         listener.leave(&self.registry);
         self.moves.moved = true;
     }
 
-    fn close_unwanted(&mut self, is_chosen: impl Fn(Port, &Listener) -> bool) {
-        for at in 0..self.listeners.len() {
-            let (port, listener) = &self.listeners[at];
-            let mut wanted = self.moves.wanted.iter().filter(|(of, _)| of == port);
-            let is_wanted = wanted.any(|(_, place)| self.moves.same(place, &self.moves.places[at]));
-            if !is_wanted && !listener.is_closed() && is_chosen(*port, listener) {
-                self.close_listener(at);
+    fn close_unwanted(&mut self, should_close: impl Fn(Port, &Listener) -> bool) {
+        for index in 0..self.listeners.len() {
+            let (port, listener) = &self.listeners[index];
+            let mut wanted =
+                self.moves.wanted.iter().filter(|(listener_port, _)| listener_port == port);
+            let is_wanted = wanted.any(|(_, endpoint)| {
+                self.moves.is_same_endpoint(endpoint, &self.moves.places[index])
+            });
+            if !is_wanted && !listener.is_closed() && should_close(*port, listener) {
+                self.close_listener(index);
             }
         }
     }
 
     /// Listens at one of the `addresses` of a wanted place.
-    fn try_at(&mut self, port: Port, place: HostPort, addresses: &[SocketAddr], now_ms: i64) {
-        let old = self.listener_at(port, &place);
-        if old.is_none_or(|at| has_moved(&self.listeners[at].1, addresses)) {
+    fn try_at(&mut self, port: Port, endpoint: HostPort, addresses: &[SocketAddr], now_ms: i64) {
+        let old = self.listener_at(port, &endpoint);
+        if old.is_none_or(|index| has_moved(&self.listeners[index].1, addresses)) {
             let bound = match addresses.first() {
-                Some(address) => self.bind_at(port, &place, *address),
+                Some(address) => self.bind_at(port, &endpoint, *address),
                 None => Err("no such host".to_owned()),
             };
-            if let Err(why) = bound {
-                return self.try_later(port, &place, &why, now_ms);
+            if let Err(reason) = bound {
+                self.try_later(port, &endpoint, &reason, now_ms);
+                return;
             }
-            if let Some(at) = old {
-                self.close_listener(at);
+            if let Some(index) = old {
+                self.close_listener(index);
             }
         }
-        self.close_unwanted(|of, _| of == port);
+        self.close_unwanted(|listener_port, _| listener_port == port);
     }
 
-    fn try_later(&mut self, port: Port, place: &HostPort, why: &str, now_ms: i64) {
-        if self.moves.failures.note(place, &DialFailure::Other(why.to_owned()), now_ms).is_some() {
-            let ((host, number), port) = (place, socket_activation::name_of(port));
+    fn try_later(&mut self, port: Port, endpoint: &HostPort, reason: &str, now_ms: i64) {
+        let failure = DialFailure::Other(reason.to_owned());
+        if self.moves.failures.note(endpoint, &failure, now_ms).is_some() {
+            let (host, port_number) = endpoint;
+            let port = socket_activation::name_of(port);
             log::error!(
-                "{BIND_FAILED} port={port} address={host}:{number} error=\"{why}\" (it is tried \
+                "{BIND_FAILED} port={port} address={host}:{port_number} error=\"{reason}\" (it is tried \
                  again every second)"
             );
         }
-        self.look_again_by(now_ms + PAUSE_MS);
+        self.look_again_by(now_ms + RETRY_INTERVAL_MS);
     }
 
-    fn bind_at(&mut self, port: Port, place: &HostPort, address: SocketAddr) -> Result<(), String> {
+    fn bind_at(
+        &mut self,
+        port: Port,
+        endpoint: &HostPort,
+        address: SocketAddr,
+    ) -> Result<(), String> {
         let free = self.listeners.iter().position(|(_, listener)| listener.is_closed());
-        let at = free.unwrap_or(self.listeners.len());
-        if at >= LISTENERS_MAX {
+        let index = free.unwrap_or(self.listeners.len());
+        if index >= LISTENERS_MAX {
             return Err("too many places to listen".to_owned());
         }
+
         let mut bound = Listener::bind(address, None);
         if bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
             self.close_unwanted(|_, old| old.address().port() == address.port());
@@ -202,16 +218,17 @@ impl Peers {
         }
         let mut listener = bound.map_err(|error| error.to_string())?;
         let registered =
-            self.registry.register(listener.source(), Token(TOKENS + at), Interest::READABLE);
+            self.registry.register(listener.source(), Token(TOKENS + index), Interest::READABLE);
         registered.map_err(|error| error.to_string())?;
+
         log::info!("peers: listening port={port:?} address={}", listener.address());
         self.moves.moved = true;
-        if at == self.listeners.len() {
+        if index == self.listeners.len() {
             self.listeners.push((port, listener));
-            self.moves.places.push(place.clone());
+            self.moves.places.push(endpoint.clone());
         } else {
-            self.listeners[at] = (port, listener);
-            self.moves.places[at] = place.clone();
+            self.listeners[index] = (port, listener);
+            self.moves.places[index] = endpoint.clone();
         }
         Ok(())
     }

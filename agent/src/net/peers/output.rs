@@ -31,7 +31,8 @@ impl Output {
         if let Some(last) = self.chunks.back_mut()
             && last.capacity() - last.len() >= bytes.len()
         {
-            return last.extend_from_slice(bytes);
+            last.extend_from_slice(bytes);
+            return;
         }
         let mut chunk = Vec::with_capacity(bytes.len().max(CHUNK_BYTES));
         chunk.extend_from_slice(bytes);
@@ -70,9 +71,9 @@ impl Output {
             match socket.write_vectored(&slices[..count]) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(written) => self.advance(written),
-                Err(e) if e.kind() == ErrorKind::WouldBlock => return Ok(false),
-                Err(e) if e.kind() == ErrorKind::Interrupted => {}
-                Err(e) => return Err(e),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(true)
@@ -92,7 +93,8 @@ impl Output {
             self.start = 0;
             // The last chunk is kept for what comes next, unless it is a huge one.
             if count == 1 && first.capacity() <= KEPT_BYTES_MAX {
-                return first.clear();
+                first.clear();
+                return;
             }
             self.chunks.pop_front();
         }
@@ -104,19 +106,19 @@ mod tests {
     use super::*;
 
     /// Takes some bytes, then none, then some.
-    struct Narrow {
-        taken: Vec<u8>,
-        room: usize,
+    struct LimitedWriter {
+        written: Vec<u8>,
+        capacity: usize,
     }
 
-    impl Write for Narrow {
+    impl Write for LimitedWriter {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            let count = bytes.len().min(self.room);
+            let count = bytes.len().min(self.capacity);
             if count == 0 {
                 return Err(ErrorKind::WouldBlock.into());
             }
-            self.room -= count;
-            self.taken.extend_from_slice(&bytes[..count]);
+            self.capacity -= count;
+            self.written.extend_from_slice(&bytes[..count]);
             Ok(count)
         }
 
@@ -127,33 +129,35 @@ mod tests {
 
     #[test]
     fn whatever_the_kernel_takes_the_order_stays() {
-        let (mut output, mut sent) = (Output::default(), Vec::new());
-        let mut socket = Narrow { taken: Vec::new(), room: 0 };
+        let mut output = Output::default();
+        let mut sent = Vec::new();
+        let mut socket = LimitedWriter { written: Vec::new(), capacity: 0 };
         for round in 0..400usize {
             let piece = vec![round as u8; (round * 37) % 5000];
             output.push(&piece);
             sent.extend_from_slice(&piece);
-            socket.room = (round * 53) % 4000;
+            socket.capacity = (round * 53) % 4000;
             let done = output.flush(&mut socket).unwrap();
             assert_eq!(done, output.len() == 0);
-            assert_eq!(output.len(), sent.len() - socket.taken.len());
+            assert_eq!(output.len(), sent.len() - socket.written.len());
         }
-        socket.room = usize::MAX;
+        socket.capacity = usize::MAX;
         assert!(output.flush(&mut socket).unwrap());
-        assert_eq!(socket.taken, sent);
+        assert_eq!(socket.written, sent);
     }
 
     #[test]
     fn queues_are_joined_in_order() {
-        let (mut first, mut second) = (Output::default(), Output::default());
+        let mut first = Output::default();
+        let mut second = Output::default();
         first.push(b"ab");
         second.push(b"cd");
         first.append(second);
         first.append(Output::default());
         first.push(b"e");
-        let mut socket = Narrow { taken: Vec::new(), room: usize::MAX };
+        let mut socket = LimitedWriter { written: Vec::new(), capacity: usize::MAX };
         assert!(first.flush(&mut socket).unwrap());
-        assert_eq!((socket.taken, first.len()), (b"abcde".to_vec(), 0));
+        assert_eq!((socket.written, first.len()), (b"abcde".to_vec(), 0));
     }
 
     #[test]
@@ -161,7 +165,7 @@ mod tests {
         let mut output = Output::default();
         output.push(&[1; 10]);
         output.push(&vec![2; KEPT_BYTES_MAX + 1]);
-        let mut socket = Narrow { taken: Vec::new(), room: usize::MAX };
+        let mut socket = LimitedWriter { written: Vec::new(), capacity: usize::MAX };
         assert!(output.flush(&mut socket).unwrap());
         assert_eq!(output.chunks.len(), 0);
         output.push(&vec![3; KEPT_BYTES_MAX]);

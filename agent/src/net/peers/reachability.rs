@@ -15,7 +15,7 @@ use crate::net::resolver::{self, HostPort};
 use crate::worker::{Pool, Wake};
 
 /// Time between two rounds of checks, in ms.
-const PAUSE_MS: i64 = 3_000;
+const CHECK_INTERVAL_MS: i64 = 3_000;
 /// Long enough for one lost packet.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -25,26 +25,26 @@ type CheckResult = (PeerPorts, Option<String>);
 /// The latest result for each voter.
 #[derive(Debug)]
 pub struct ReachabilityChecks {
-    helper: Pool<CheckResult>,
+    worker: Pool<CheckResult>,
     results: BTreeMap<i64, CheckResult>,
     due_ms: i64,
 }
 
 impl ReachabilityChecks {
     pub(super) fn new(wake: &Wake) -> ReachabilityChecks {
-        let helper = Pool::new("reachability", 1, wake);
-        ReachabilityChecks { helper, results: BTreeMap::new(), due_ms: i64::MIN }
+        let worker = Pool::new("reachability", 1, wake);
+        ReachabilityChecks { worker, results: BTreeMap::new(), due_ms: i64::MIN }
     }
 
     /// Takes the finished checks, and begins the next round when it is due.
     #[inline]
     pub fn advance(&mut self, core: &Replica, now_ms: i64) {
-        while self.helper.pending() > 0 {
-            let Some(result) = self.helper.next_result() else { return };
+        while self.worker.pending() > 0 {
+            let Some(result) = self.worker.next_result() else { return };
             self.results.insert(result.0.sid, result);
         }
         if now_ms >= self.due_ms {
-            self.due_ms = now_ms + PAUSE_MS;
+            self.due_ms = now_ms + CHECK_INTERVAL_MS;
             self.begin_round(voters(core));
         }
     }
@@ -52,7 +52,7 @@ impl ReachabilityChecks {
     fn begin_round(&mut self, voters: Vec<PeerPorts>) {
         self.results.retain(|_, (checked, _)| voters.contains(checked));
         for voter in voters {
-            if let Err(error) = self.helper.run(move || check(voter)) {
+            if let Err(error) = self.worker.run(move || check(voter)) {
                 log::warn!("peers: check_failed error={error}");
             }
         }
@@ -74,16 +74,18 @@ fn voters(core: &Replica) -> Vec<PeerPorts> {
 fn check(voter: PeerPorts) -> CheckResult {
     let ports = [("election", &voter.election), ("quorum", &voter.quorum)];
     let cause = ports.into_iter().find_map(|(port, names)| {
-        why_unreachable(names).map(|why| format!("{port} port: {}", why.description()))
+        connect_failure(names).map(|failure| format!("{port} port: {}", failure.description()))
     });
     (voter, cause)
 }
 
-fn why_unreachable(names: &[HostPort]) -> Option<DialFailure> {
-    let mut why = DialFailure::UnknownHost;
+fn connect_failure(names: &[HostPort]) -> Option<DialFailure> {
+    let mut failure = DialFailure::UnknownHost;
     for address in resolver::look_up(names) {
-        let error = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).err()?;
-        why = DialFailure::from_connect_error(error.kind());
+        match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
+            Ok(_) => return None,
+            Err(error) => failure = DialFailure::from_connect_error(error.kind()),
+        }
     }
-    Some(why)
+    Some(failure)
 }

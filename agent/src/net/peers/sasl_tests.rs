@@ -21,7 +21,7 @@ const OPENING: &[u8] = b"\xff\xff\xff\xff\xff\xff\0\0\0\0\0\0\0\0\0\x02\0\0\0\x0
 const MAGIC: &[u8] = b"\x5f\x24\x35\x01\x35\x01\xed\xcc";
 
 /// A server that authenticates with this password, and accepts the password `secret`.
-fn side(dials: bool, insists: bool, password: &str) -> Side {
+fn server(dials: bool, insists: bool, password: &str) -> Side {
     let mut users = Users::default();
     users.add_lines("zk:secret").unwrap();
     let own = Own::DigestMd5("zk".to_owned(), password.to_owned());
@@ -31,36 +31,37 @@ fn side(dials: bool, insists: bool, password: &str) -> Side {
 }
 
 /// The first side dials the second. On the port for votes it sends its initial message and a vote.
-fn dial(here: &mut Side, there: &Side, port: Port) {
-    let place = there.port(port);
-    here.dial(DIALED.0, &[place], port);
+fn dial(local: &mut Side, remote: &Side, port: Port) {
+    let endpoint = remote.port(port);
+    local.dial(DIALED.0, &[endpoint], port);
     if port == Port::Election {
-        here.until("connecting", |side| side.saw(&Seen::Connected(DIALED)));
-        here.peers.send(DIALED, OPENING);
-        here.peers.send(DIALED, b"vote");
+        local.until("connecting", |server| server.saw(&Seen::Connected(DIALED)));
+        local.peers.send(DIALED, OPENING);
+        local.peers.send(DIALED, b"vote");
     }
 }
 
 #[test]
 fn who_knows_the_password_is_let_in_on_both_ports() {
     for port in [Port::Election, Port::Quorum] {
-        let (mut here, mut there) = (side(true, true, "secret"), side(true, true, "secret"));
-        dial(&mut here, &there, port);
-        until(&mut here, &mut there, |here, there| {
-            here.saw(&Seen::Connected(DIALED)) && there.saw(&Seen::Accepted(ACCEPTED, port))
+        let mut local = server(true, true, "secret");
+        let mut remote = server(true, true, "secret");
+        dial(&mut local, &remote, port);
+        until(&mut local, &mut remote, |local, remote| {
+            local.saw(&Seen::Connected(DIALED)) && remote.saw(&Seen::Accepted(ACCEPTED, port))
         });
-        let mut came = Vec::new();
+        let mut expected = Vec::new();
         if port == Port::Election {
-            came = [OPENING, b"vote"].concat();
+            expected = [OPENING, b"vote"].concat();
         }
-        here.peers.send(DIALED, b"more");
-        there.peers.send(ACCEPTED, b"answer");
-        came.extend_from_slice(b"more");
-        until(&mut here, &mut there, |here, there| {
-            here.bytes == b"answer" && there.bytes.len() >= came.len()
+        local.peers.send(DIALED, b"more");
+        remote.peers.send(ACCEPTED, b"answer");
+        expected.extend_from_slice(b"more");
+        until(&mut local, &mut remote, |local, remote| {
+            local.bytes == b"answer" && remote.bytes.len() >= expected.len()
         });
-        assert_eq!(there.bytes, came);
-        assert_eq!(there.seen[0], Seen::Accepted(ACCEPTED, port));
+        assert_eq!(remote.bytes, expected);
+        assert_eq!(remote.seen[0], Seen::Accepted(ACCEPTED, port));
     }
 }
 
@@ -68,13 +69,18 @@ fn who_knows_the_password_is_let_in_on_both_ports() {
 fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
     for insists in [true, false] {
         for port in [Port::Election, Port::Quorum] {
-            let (mut here, mut there) = (side(true, true, "wrong"), side(true, insists, "secret"));
-            dial(&mut here, &there, port);
-            until(&mut here, &mut there, |here, _| here.saw(&Seen::Closed(DIALED)));
-            let place = there.port(port);
-            let why = here.peers.why_unreachable(&place).expect("it is remembered").to_string();
-            assert!(why.contains("it refuses the password") && !why.contains("wrong"), "{why}");
-            assert_eq!(there.seen, [], "insists={insists} port={port:?}");
+            let mut local = server(true, true, "wrong");
+            let mut remote = server(true, insists, "secret");
+            dial(&mut local, &remote, port);
+            until(&mut local, &mut remote, |local, _| local.saw(&Seen::Closed(DIALED)));
+            let endpoint = remote.port(port);
+            let reason =
+                local.peers.why_unreachable(&endpoint).expect("it is remembered").to_string();
+            assert!(
+                reason.contains("it refuses the password") && !reason.contains("wrong"),
+                "{reason}"
+            );
+            assert_eq!(remote.seen, [], "insists={insists} port={port:?}");
         }
     }
 }
@@ -83,21 +89,24 @@ fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
 /// initial message; and the core's answer goes out.
 #[test]
 fn where_nobody_insists_others_come_in_without() {
-    let (mut here, mut there) = (side(false, false, ""), side(false, false, ""));
-    let place = there.port(Port::Election);
-    here.dial(DIALED.0, &[place], Port::Election);
-    here.until("connecting", |side| side.saw(&Seen::Connected(DIALED)));
-    here.peers.send(DIALED, OPENING);
-    until(&mut here, &mut there, |_, there| there.bytes == OPENING);
-    there.peers.send(ACCEPTED, b"answer");
+    let mut local = server(false, false, "");
+    let mut remote = server(false, false, "");
+    let endpoint = remote.port(Port::Election);
+    local.dial(DIALED.0, &[endpoint], Port::Election);
+    local.until("connecting", |server| server.saw(&Seen::Connected(DIALED)));
+    local.peers.send(DIALED, OPENING);
+    until(&mut local, &mut remote, |_, remote| remote.bytes == OPENING);
+    remote.peers.send(ACCEPTED, b"answer");
     // The answer is held back while an exchange may still begin.
-    there.now_ms = clock::now().mono_ms + super::authenticate::QUIET_MS;
-    until(&mut here, &mut there, |here, _| here.bytes == b"answer");
-    let (mut here, mut there) = (side(false, false, ""), side(false, false, ""));
-    dial(&mut here, &there, Port::Quorum);
-    here.until("connecting", |side| side.saw(&Seen::Connected(DIALED)));
-    here.peers.send(DIALED, b"packet");
-    until(&mut here, &mut there, |_, there| there.bytes == b"packet");
+    remote.now_ms = clock::now().mono_ms + super::authenticate::QUIET_MS;
+    until(&mut local, &mut remote, |local, _| local.bytes == b"answer");
+
+    let mut local = server(false, false, "");
+    let mut remote = server(false, false, "");
+    dial(&mut local, &remote, Port::Quorum);
+    local.until("connecting", |server| server.saw(&Seen::Connected(DIALED)));
+    local.peers.send(DIALED, b"packet");
+    until(&mut local, &mut remote, |_, remote| remote.bytes == b"packet");
 }
 
 /// Goal: a server that is to be dialled back sends its initial message and no more; it is heard although its
@@ -105,31 +114,33 @@ fn where_nobody_insists_others_come_in_without() {
 #[test]
 fn a_knock_is_heard() {
     for insists in [true, false] {
-        let (mut here, mut there) = (side(true, true, "secret"), side(true, insists, "secret"));
-        let place = there.port(Port::Election);
-        here.dial(DIALED.0, &[place], Port::Election);
-        here.until("connecting", |side| side.saw(&Seen::Connected(DIALED)));
-        here.peers.send(DIALED, OPENING);
-        let now_ms = here.now_ms;
-        here.peers.close(DIALED, now_ms);
-        until(&mut here, &mut there, |here, there| {
-            here.saw(&Seen::Closed(DIALED)) && there.saw(&Seen::Closed(ACCEPTED))
+        let mut local = server(true, true, "secret");
+        let mut remote = server(true, insists, "secret");
+        let endpoint = remote.port(Port::Election);
+        local.dial(DIALED.0, &[endpoint], Port::Election);
+        local.until("connecting", |server| server.saw(&Seen::Connected(DIALED)));
+        local.peers.send(DIALED, OPENING);
+        let now_ms = local.now_ms;
+        local.peers.close(DIALED, now_ms);
+        until(&mut local, &mut remote, |local, remote| {
+            local.saw(&Seen::Closed(DIALED)) && remote.saw(&Seen::Closed(ACCEPTED))
         });
-        assert_eq!(there.bytes, OPENING);
-        assert_eq!(here.peers.why_unreachable(&there.port(Port::Election)), None);
+        assert_eq!(remote.bytes, OPENING);
+        assert_eq!(local.peers.why_unreachable(&remote.port(Port::Election)), None);
     }
 }
 
 /// What a port answers to these bytes before it ends the connection.
-fn answer(there: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
-    let place = there.port(port);
-    let mut outsider = TcpStream::connect((place.0.as_str(), place.1)).unwrap();
+fn answer(remote: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
+    let endpoint = remote.port(port);
+    let mut outsider = TcpStream::connect((endpoint.0.as_str(), endpoint.1)).unwrap();
     outsider.write_all(bytes).unwrap();
     outsider.set_nonblocking(true).unwrap();
-    let (mut answer, deadline) = (Vec::new(), Instant::now() + PATIENCE);
+    let mut answer = Vec::new();
+    let deadline = Instant::now() + PATIENCE;
     loop {
         assert!(Instant::now() < deadline, "the connection stays");
-        there.turn();
+        remote.turn();
         let mut chunk = [0; 256];
         match outsider.read(&mut chunk) {
             Ok(0) => return answer,
@@ -142,8 +153,8 @@ fn answer(there: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
 
 #[test]
 fn outsiders_are_closed_and_hold_nobody_up() {
-    let mut there = side(true, true, "secret");
-    let silent = there.port(Port::Quorum);
+    let mut remote = server(true, true, "secret");
+    let silent = remote.port(Port::Quorum);
     let _silent = TcpStream::connect((silent.0.as_str(), silent.1)).unwrap();
     let refused = [MAGIC, b"\xff\xff\xff\xff\0\0\0\0"].concat();
     let too_long = [MAGIC, b"\0\0\0\0\x7f\xff\xff\xff"].concat();
@@ -154,10 +165,10 @@ fn outsiders_are_closed_and_hold_nobody_up() {
         (Port::Quorum, too_long.clone(), refused.clone()),
         (Port::Election, [OPENING, &too_long].concat(), refused),
     ] {
-        assert_eq!(answer(&mut there, port, &bytes), expected, "{bytes:?}");
+        assert_eq!(answer(&mut remote, port, &bytes), expected, "{bytes:?}");
     }
-    assert_eq!(there.seen, []);
+    assert_eq!(remote.seen, []);
     let later_ms = clock::now().mono_ms + super::SILENCE_MS + 1;
-    there.peers.begin_turn(later_ms);
-    assert_eq!(there.peers.count(), 0, "the silent one is closed");
+    remote.peers.begin_turn(later_ms);
+    assert_eq!(remote.peers.count(), 0, "the silent one is closed");
 }

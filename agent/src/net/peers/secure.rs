@@ -56,19 +56,19 @@ impl Secure {
 
 /// The reason to refuse a connection whose first bytes begin TLS or SASL, which this server does
 /// not expect.
-pub(super) fn why_unexpected(link: &Link, first: &[u8]) -> Option<&'static str> {
-    let sasl = || {
-        exchange::is_in(first, link.port).then_some(
+pub(super) fn why_unexpected(link: &Link, first_bytes: &[u8]) -> Option<&'static str> {
+    if let Some(reason) = why_no_tls(&link.stream, first_bytes) {
+        return Some(reason);
+    }
+    exchange::is_in(first_bytes, link.port).then_some(
             "it authenticates by SASL, and this server takes none; set quorum.auth.enableSasl=true here",
         )
-    };
-    why_no_tls(&link.stream, first).or_else(sasl)
 }
 
 /// The reason to refuse a plain connection whose first bytes begin TLS.
-pub(super) fn why_no_tls(stream: &Option<Stream>, first: &[u8]) -> Option<&'static str> {
+pub(super) fn why_no_tls(stream: &Option<Stream>, first_bytes: &[u8]) -> Option<&'static str> {
     let is_plain = stream.as_ref().is_some_and(|stream| stream.sealed().is_none());
-    (is_plain && first.first() == Some(&TLS_FIRST_BYTE)).then_some(
+    (is_plain && first_bytes.first() == Some(&TLS_FIRST_BYTE)).then_some(
         "it connects by TLS, and this server takes none; set portUnification=true here, and name the \
          stores by ssl.quorum.keyStore.location and ssl.quorum.trustStore.location",
     )
@@ -80,7 +80,10 @@ impl Peers {
     /// # Errors
     /// Why the old ones stay in use.
     pub fn show_certificates(&mut self, new: InUse) -> Result<(), String> {
-        self.secure.as_mut().map_or(Ok(()), |secure| secure.certificates.replace(new))
+        match &mut self.secure {
+            Some(secure) => secure.certificates.replace(new),
+            None => Ok(()),
+        }
     }
 
     /// Continues the handshakes whose helper is done, and checks for new certificates.
@@ -89,8 +92,10 @@ impl Peers {
             // New ones are in use at once: each connection asks for them.
             secure.certificates.look(now_ms);
         }
-        while let Some(shaken) = self.secure.as_mut().and_then(|s| s.helpers.next_result()) {
-            self.take_back(shaken);
+        while let Some(result) =
+            self.secure.as_mut().and_then(|secure| secure.helpers.next_result())
+        {
+            self.take_back(result);
         }
     }
 
@@ -99,10 +104,13 @@ impl Peers {
         let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
         let client = secure.certificates.in_use().client.as_ref();
-        let sealed = client.expect("certificates between servers have both ends").open(host);
-        match (sealed, &mut link.stream) {
-            (Ok(sealed), Some(stream)) => stream.seal(Box::new(sealed)),
-            (Err(refusal), _) => return self.give_up(peer, &refusal.to_string()),
+        let tls_stream = client.expect("certificates between servers have both ends").open(host);
+        match (tls_stream, &mut link.stream) {
+            (Ok(tls_stream), Some(stream)) => stream.seal(Box::new(tls_stream)),
+            (Err(error), _) => {
+                self.give_up(peer, &error.to_string());
+                return;
+            }
             (_, None) => return,
         }
         link.phase = Phase::Shaking;
@@ -120,32 +128,39 @@ impl Peers {
                     link.phase = Phase::Shaking;
                 }
                 Ok(Some(false)) if secure.accepts == PortKind::Either => {
-                    return self.let_in(peer, None);
+                    self.let_in(peer, None);
+                    return;
                 }
                 Ok(Some(false)) => {
                     secure.certificates.in_use().server.stats().count_plain_text();
-                    let why = "it connects without TLS; set sslQuorum=true there, or \
+                    let reason = "it connects without TLS; set sslQuorum=true there, or \
                                portUnification=true here until it has TLS";
-                    return self.give_up(peer, why);
+                    self.give_up(peer, reason);
+                    return;
                 }
                 Ok(None) => return,
-                Err(_) => return self.forget(peer),
+                Err(_) => {
+                    self.forget(peer);
+                    return;
+                }
             }
         }
         if link.phase != Phase::Shaking {
             return;
         }
+
         let sent = link.send(&self.registry, token_of(peer));
-        let Some((socket, Some(sealed))) = link.stream.as_mut().map(|stream| stream.parts()) else {
+        let Some((socket, Some(tls_stream))) = link.stream.as_mut().map(|stream| stream.parts())
+        else {
             return;
         };
-        match sent.and_then(|_| sealed.fetch(socket)) {
-            Err(e) if e.kind() == ErrorKind::WouldBlock => {}
+        match sent.and_then(|_| tls_stream.fetch(socket)) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             Ok(1..) => self.compute(peer),
             _ => {
-                let why = "the connection ended during the TLS handshake; the other side's log may \
+                let reason = "the connection ended during the TLS handshake; the other side's log may \
                            have the reason, or it takes no TLS yet: set portUnification=true there";
-                self.give_up(peer, why);
+                self.give_up(peer, reason);
             }
         }
     }
@@ -165,37 +180,42 @@ impl Peers {
     }
 
     /// Takes the result of a handshake step from a helper.
-    fn take_back(&mut self, (peer, (sealed, result)): (PeerId, Shaken)) {
+    fn take_back(&mut self, (peer, (tls_stream, result)): (PeerId, Shaken)) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
         let (Some(stream), Some(secure)) = (&mut link.stream, &mut self.secure) else { return };
-        stream.seal(sealed);
+        stream.seal(tls_stream);
         link.phase = Phase::Shaking;
-        let shown = match result {
-            Ok(false) => return self.go_on(peer),
-            Ok(true) => shown(stream, link.address, &mut secure.certificates),
+
+        let certificate = match result {
+            Ok(false) => {
+                self.go_on(peer);
+                return;
+            }
+            Ok(true) => peer_certificate(stream, link.address, &mut secure.certificates),
             Err(error) => {
                 // An alert may wait, which is the other side's only hint.
                 let _ = stream.flush();
                 Err(error.to_string())
             }
         };
-        match shown {
-            Ok(shown) => self.let_in(peer, shown),
-            Err(why) => self.give_up(peer, &why),
+        match certificate {
+            Ok(certificate) => self.let_in(peer, certificate),
+            Err(reason) => self.give_up(peer, &reason),
         }
     }
 
     /// Continues after TLS, or without it: with SASL if that is needed.
-    pub(super) fn let_in(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
-        match self.needs_authentication(peer) {
-            true => self.begin_authentication(peer, shown),
-            false => self.open(peer, shown),
+    pub(super) fn let_in(&mut self, peer: PeerId, certificate: Option<PeerCertificate>) {
+        if self.needs_authentication(peer) {
+            self.begin_authentication(peer, certificate);
+        } else {
+            self.open(peer, certificate);
         }
     }
 
     /// Opens a connection, and reports it to the core unless the core knows it already.
-    pub(super) fn open(&mut self, peer: PeerId, shown: Option<PeerCertificate>) {
+    pub(super) fn open(&mut self, peer: PeerId, certificate: Option<PeerCertificate>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.phase = Phase::Open;
         // Bytes that arrived with the end of the handshake cause no further event.
@@ -203,29 +223,36 @@ impl Peers {
         if !link.accepted {
             link.due_ms = i64::MAX;
         }
+
         if !std::mem::take(&mut link.is_known) {
-            self.events.extend(shown.map(|shown| PeerEvent::Certified(peer, shown)));
-            self.events.push_back(match link.accepted {
-                true => PeerEvent::Accepted(peer, link.port),
-                false => PeerEvent::Connected(peer),
-            });
+            if let Some(certificate) = certificate {
+                self.events.push_back(PeerEvent::Certified(peer, certificate));
+            }
+            if link.accepted {
+                self.events.push_back(PeerEvent::Accepted(peer, link.port));
+            } else {
+                self.events.push_back(PeerEvent::Connected(peer));
+            }
         }
         self.make_ready(peer);
         self.make_dirty(peer);
     }
 
     /// Ends a connection that could not be established.
-    pub(super) fn give_up(&mut self, peer: PeerId, why: &str) {
+    pub(super) fn give_up(&mut self, peer: PeerId, reason: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         if !link.accepted {
-            self.note_unreachable(peer, &DialFailure::Other(why.to_owned()));
-            return self.drop_link(peer);
+            self.note_unreachable(peer, &DialFailure::Other(reason.to_owned()));
+            self.drop_link(peer);
+            return;
         }
+
         let is_known = link.is_known;
-        self.note_refused(peer, why);
-        match is_known {
-            true => self.drop_link(peer),
-            false => self.forget(peer),
+        self.note_refused(peer, reason);
+        if is_known {
+            self.drop_link(peer);
+        } else {
+            self.forget(peer);
         }
     }
 
@@ -245,12 +272,12 @@ impl Peers {
     }
 
     /// Logs a refused connection; at level DEBUG if the same was logged recently.
-    pub(super) fn note_refused(&mut self, peer: PeerId, why: &str) {
+    pub(super) fn note_refused(&mut self, peer: PeerId, reason: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         let Some(address) = link.address else { return };
         let port = socket_activation::name_of(link.port);
-        let level = self.lines.level(address.ip(), why, clock::now().mono_ms);
-        log::log!(level, "peers: refused port={port} address={address} reason=\"{why}\"");
+        let level = self.lines.level(address.ip(), reason, clock::now().mono_ms);
+        log::log!(level, "peers: refused port={port} address={address} reason=\"{reason}\"");
     }
 
     /// A connection that the core knows has ended. With TLS 1.3 the other side may refuse our certificate
@@ -270,16 +297,16 @@ impl Peers {
 
 /// The names in the other side's certificate. `None` without one, which the settings allow only
 /// where certificates do not decide membership.
-fn shown(
+fn peer_certificate(
     stream: &Stream,
-    from: Option<SocketAddr>,
-    watched: &mut Certificates,
+    peer_address: Option<SocketAddr>,
+    watcher: &mut Certificates,
 ) -> Result<Option<PeerCertificate>, String> {
     let Some(leaf) = stream.certificate() else { return Ok(None) };
     let info = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
-    watched.watch_other(&info);
+    watcher.watch_other(&info);
     let names = certificate::hosts_named(&info);
-    let subject = match from {
+    let subject = match peer_address {
         Some(address) => format!("{} from {}", info.subject, address.ip().to_canonical()),
         None => info.subject,
     };

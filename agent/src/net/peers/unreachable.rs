@@ -8,12 +8,12 @@ use std::io::ErrorKind;
 use crate::net::resolver::HostPort;
 
 /// Addresses that are remembered: more than an ensemble has.
-const PLACES_MAX: usize = 512;
+const ENDPOINTS_MAX: usize = 512;
 /// The first pause between two lines about the same address and reason, in ms; it doubles each
 /// time.
-const PAUSE_MS: i64 = 5_000;
+const LOG_INTERVAL_MS: i64 = 5_000;
 /// The longest of these pauses, in ms.
-const PAUSE_MS_MAX: i64 = 600_000;
+const LOG_INTERVAL_MS_MAX: i64 = 600_000;
 
 /// A server that is needed is dialed more often than this, in ms.
 const DIALS_GAP_MS: i64 = 5_000;
@@ -65,58 +65,61 @@ impl fmt::Display for DialFailure {
 /// The addresses whose last dial failed.
 #[derive(Debug, Default)]
 pub struct Unreachable {
-    places: BTreeMap<HostPort, Failure>,
+    endpoints: BTreeMap<HostPort, OutageRecord>,
 }
 
 #[derive(Debug)]
-struct Failure {
-    why: DialFailure,
+struct OutageRecord {
+    cause: DialFailure,
     since_ms: i64,
     last_ms: i64,
-    next_line_ms: i64,
-    pause_ms: i64,
+    next_log_ms: i64,
+    log_interval_ms: i64,
 }
 
 impl Unreachable {
     /// Why an address could not be reached when it was last tried, if so.
-    pub fn why(&self, place: &HostPort) -> Option<&DialFailure> {
-        self.places.get(place).map(|failure| &failure.why)
+    pub fn why(&self, endpoint: &HostPort) -> Option<&DialFailure> {
+        self.endpoints.get(endpoint).map(|failure| &failure.cause)
     }
 
     /// Records a failed dial. When a log line is due, returns for how long the address has been
     /// unreachable, in ms.
-    pub fn note(&mut self, place: &HostPort, why: &DialFailure, now_ms: i64) -> Option<i64> {
-        if self.places.len() >= PLACES_MAX {
-            self.places.clear();
+    pub fn note(&mut self, endpoint: &HostPort, cause: &DialFailure, now_ms: i64) -> Option<i64> {
+        if self.endpoints.len() >= ENDPOINTS_MAX {
+            self.endpoints.clear();
         }
-        let failure = self.places.entry(place.clone()).or_insert_with(|| Failure {
-            why: why.clone(),
+        let failure = self.endpoints.entry(endpoint.clone()).or_insert_with(|| OutageRecord {
+            cause: cause.clone(),
             since_ms: now_ms,
             last_ms: now_ms,
-            next_line_ms: now_ms,
-            pause_ms: PAUSE_MS,
+            next_log_ms: now_ms,
+            log_interval_ms: LOG_INTERVAL_MS,
         });
+
         // Nobody has dialed for a while, so the server may have been there meanwhile.
-        if now_ms - std::mem::replace(&mut failure.last_ms, now_ms) > DIALS_GAP_MS
-            && *why == DialFailure::Refused
-        {
+        let gap_ms = now_ms - failure.last_ms;
+        failure.last_ms = now_ms;
+        if gap_ms > DIALS_GAP_MS && *cause == DialFailure::Refused {
             failure.since_ms = now_ms;
         }
-        if failure.why != *why {
-            why.clone_into(&mut failure.why);
-            (failure.next_line_ms, failure.pause_ms) = (now_ms, PAUSE_MS);
+        if failure.cause != *cause {
+            cause.clone_into(&mut failure.cause);
+            failure.next_log_ms = now_ms;
+            failure.log_interval_ms = LOG_INTERVAL_MS;
         }
-        if now_ms < failure.next_line_ms {
+
+        if now_ms < failure.next_log_ms {
             return None;
         }
-        failure.next_line_ms = now_ms + failure.pause_ms;
-        failure.pause_ms = (failure.pause_ms * 2).min(PAUSE_MS_MAX);
+        failure.next_log_ms = now_ms + failure.log_interval_ms;
+        failure.log_interval_ms = (failure.log_interval_ms * 2).min(LOG_INTERVAL_MS_MAX);
         Some(now_ms - failure.since_ms)
     }
 
     /// A server was reached at one of its addresses.
-    pub fn forget(&mut self, places: &[HostPort]) {
-        self.places.retain(|place, _| !places.contains(place));
+    pub fn forget(&mut self, endpoints: &[HostPort]) {
+        self.endpoints.retain(|endpoint, _| !endpoints.contains(endpoint));
     }
 }
 
@@ -126,20 +129,22 @@ mod tests {
 
     #[test]
     fn lines_come_at_growing_intervals_and_at_once_for_another_reason() {
-        let (mut away, place) = (Unreachable::default(), ("h2".to_owned(), 3888));
+        let mut unreachable = Unreachable::default();
+        let endpoint = ("h2".to_owned(), 3888);
         let mut lines = Vec::new();
         for now_ms in (0..100_000).step_by(100) {
-            let why = if now_ms < 50_000 { DialFailure::Refused } else { DialFailure::UnknownHost };
-            if away.note(&place, &why, now_ms).is_some() {
+            let cause =
+                if now_ms < 50_000 { DialFailure::Refused } else { DialFailure::UnknownHost };
+            if unreachable.note(&endpoint, &cause, now_ms).is_some() {
                 lines.push(now_ms);
             }
         }
         assert_eq!(lines, [0, 5_000, 15_000, 35_000, 50_000, 55_000, 65_000, 85_000]);
-        assert_eq!(away.why(&place), Some(&DialFailure::UnknownHost));
-        away.forget(std::slice::from_ref(&place));
-        assert_eq!(away.why(&place), None);
+        assert_eq!(unreachable.why(&endpoint), Some(&DialFailure::UnknownHost));
+        unreachable.forget(std::slice::from_ref(&endpoint));
+        assert_eq!(unreachable.why(&endpoint), None);
         assert_eq!(
-            [0, 13_000].map(|now_ms| away.note(&place, &DialFailure::Refused, now_ms)),
+            [0, 13_000].map(|now_ms| unreachable.note(&endpoint, &DialFailure::Refused, now_ms)),
             [Some(0); 2]
         );
     }
