@@ -1,11 +1,12 @@
-//! Carries the connections of clients from a stopping process to the next one.
+//! Hands client connections over from a stopping server process to its successor.
 //!
-//! The service manager keeps two things meanwhile. `state` is a sealed file in memory. `connection` is
-//! a pair of sockets in which the clients' sockets wait: systemd compares each descriptor that it
-//! stores with all earlier ones, so it gets none of them directly.
+//! The service manager stores two things during the restart. `state` is a sealed in-memory file.
+//! `connection` is a socket pair in which the client sockets are queued. They are not stored
+//! individually, because systemd compares each new descriptor with all the ones that it already
+//! has.
 //!
-//! Nothing here shuts a socket down. Whatever goes wrong, the last descriptor of a connection is closed,
-//! and its client connects again.
+//! This module never shuts a socket down. If anything fails, the connection's last descriptor is
+//! closed and the client reconnects.
 
 pub mod state;
 
@@ -25,13 +26,13 @@ use crate::settings::admission::Admission;
 use crate::sys::{clock, pass_fds};
 use state::{HandoverDecodeError, KeptConn, State};
 
-/// The largest state, in bytes. Further connections are closed.
+/// The maximum size of the handover state. Connections that do not fit are closed.
 pub const STATE_BYTES_MAX: usize = 256 << 20;
 
-/// Gives the service manager a state, and the sockets of its connections.
+/// Stores the handover state and the client sockets with the service manager.
 ///
 /// # Errors
-/// When the kernel refuses a descriptor or memory.
+/// Fails if the kernel cannot allocate a file descriptor or memory.
 pub fn store(systemd: &Systemd, state: &State, sockets: &[OwnedFd]) -> io::Result<()> {
     let pair_ends = pass_fds::park(&Vec::from_iter(sockets.iter().map(AsRawFd::as_raw_fd)))?;
     let file = pass_fds::sealed_file("zk-agent-state", &state.encode())?;
@@ -39,16 +40,16 @@ pub fn store(systemd: &Systemd, state: &State, sockets: &[OwnedFd]) -> io::Resul
     systemd.keep(STATE, &[file.as_fd()])
 }
 
-/// The connections of the last process, while this one loads its data.
+/// The connections inherited from the previous process, which wait while the server loads its data.
 pub struct Arrived {
-    /// Without its connections.
+    /// The handover state, without the connections. The expiry thread owns those.
     state: State,
     loaded: mpsc::Sender<()>,
     expiry_thread: JoinHandle<Vec<(KeptConn, OwnedFd)>>,
     count: usize,
 }
 
-/// What the server takes over: the head of the core's state, and the connections.
+/// The header of the core's state and the connections that the new server takes over.
 pub type Adopted = (Vec<u8>, Vec<(KeptConn, OwnedFd)>);
 
 /// The reason why the inherited connections cannot be used.
@@ -93,14 +94,16 @@ impl fmt::Display for AdoptError {
     }
 }
 
-/// Logs why connections of the last process are closed.
+/// Logs the reason for closing connections that were inherited from the previous process.
 pub fn warn(connections: usize, reason: &str) {
     log::warn!("{NOT_ADOPTED} connections={connections} reason={reason:?}");
 }
 
 impl Arrived {
-    /// Takes the descriptors that are named `connection` and `state`. If they cannot be used, it logs why,
-    /// and closes the connections. Clients may have `descriptors`.
+    /// Receives the connections from the descriptors named `connection` and `state`. If they cannot
+    /// be used, this logs the reason and closes them.
+    ///
+    /// `descriptors` is the number of file descriptors available for clients.
     pub fn take(
         passed: Vec<(String, OwnedFd)>,
         admission: &Admission,
@@ -114,7 +117,8 @@ impl Arrived {
             passed.into_iter().partition(|(name, _)| name == STATE);
         let state = read_state(files);
         let expected = state.as_ref().map_or(0, |state| state.conns.len());
-        // Of a message that crosses the limit the kernel would open a part, which nothing could close.
+        // If a message exceeded the open file limit, the kernel would install only some of its
+        // descriptors, and there would be no way to close them.
         if expected as u64 > descriptors {
             warn(expected, &format!("the limit of open files leaves room for {descriptors}"));
             return None;
@@ -133,7 +137,8 @@ impl Arrived {
         inherited.inspect_err(|error| warn(count, &error.to_string())).ok()
     }
 
-    /// A thread closes each connection whose hold ends while the data is loaded.
+    /// Starts a thread that closes each connection whose hold expires while the data is being
+    /// loaded.
     fn keep(mut state: State, sockets: Vec<OwnedFd>) -> io::Result<Arrived> {
         let mut conns: Vec<_> = std::mem::take(&mut state.conns).into_iter().zip(sockets).collect();
         conns.sort_by_key(|(conn, _)| std::cmp::Reverse(conn.due_ms));
@@ -163,7 +168,8 @@ impl Arrived {
         warn(self.count, reason);
     }
 
-    /// The data of the directory with this id is loaded.
+    /// Returns the connections that can still be adopted once the data has been loaded. `directory`
+    /// is the ID of the data directory.
     pub fn on_loaded(self, directory: u128) -> Option<Adopted> {
         drop(self.loaded);
         let mut conns = self.expiry_thread.join().expect("a panic aborts the process");

@@ -1,14 +1,16 @@
-//! The state that one process leaves to the next, as bytes. Format 1:
+//! Encodes and decodes the state that a server process hands over to its successor.
 //!
-//! ```text
-//! "zkag.ho1", crc32c of the rest; then as jute:
-//! the directory's id, the hashes of settings by name, those of users, the head of the core's state,
-//! for each connection: the end of its hold, its address, when it was accepted, its frames so far,
-//!                      unhandled input, unsent output, its state in the core
-//! ```
+//! Format 1 starts with `zkag.ho1` and a CRC-32C of the remaining bytes. These contain the
+//! following fields in Jute encoding:
 //!
-//! It holds users' data and hashes of passwords, so it is never written to a disk. Any change of it, or of the
-//! core's parts, needs a new number, and the next version must still read this one.
+//! 1. The ID of the data directory.
+//! 2. The name and hash of each setting, followed by the hashes of the users.
+//! 3. The header of the core's state.
+//! 4. The connections, each with the fields of [`KeptConn`] in order.
+//!
+//! The state contains client data and password hashes, so it is never written to disk. Any change
+//! to the format, including the core's parts, requires a new format number. The next release must
+//! still be able to read the previous format.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -22,27 +24,27 @@ const MAGIC: &[u8; 8] = b"zkag.ho1";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
-    /// The id of the data directory. That belongs to one server id.
+    /// The ID of the data directory, which also determines the server ID.
     pub directory: u128,
     pub admission: Admission,
-    /// From `Replica::hand_over`.
+    /// The header of the core's state, as returned by `Replica::hand_over`.
     pub head: Vec<u8>,
-    /// In the order of their sockets.
+    /// The connections, in the same order as their sockets.
     pub conns: Vec<KeptConn>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeptConn {
-    /// When it must be closed, `Now::mono_ms`.
+    /// The monotonic time at which the hold expires and the connection must be closed.
     pub due_ms: i64,
     pub peer: SocketAddr,
     pub accepted_wall_ms: i64,
     pub received: u64,
-    /// Bytes that were read and not handled. They begin with a frame.
+    /// Input that has been read but not handled. It starts at a frame boundary.
     pub input: Vec<u8>,
-    /// Bytes that the kernel has not taken. They may begin within a frame.
+    /// Output that has not been written to the socket. It may start in the middle of a frame.
     pub output: Vec<u8>,
-    /// From `Replica::hand_over_conn`.
+    /// The core's state for this connection, as written by `Replica::hand_over_conn`.
     pub core: Vec<u8>,
 }
 
@@ -102,8 +104,7 @@ impl State {
         seal(&out)
     }
 
-    /// # Errors
-    /// What is wrong with the bytes.
+    /// Verifies the format and checksum, and decodes the state.
     pub fn decode(bytes: &[u8]) -> Result<State, HandoverDecodeError> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(HandoverDecodeError::UnknownFormat)?;
         let (crc, body) = rest.split_first_chunk().ok_or(HandoverDecodeError::Truncated)?;
@@ -149,7 +150,7 @@ impl KeptConn {
     }
 }
 
-/// Puts the format and the checksum before the fields of a state.
+/// Prepends the format marker and the checksum to the encoded fields.
 pub fn seal(body: &[u8]) -> Vec<u8> {
     [MAGIC, &crc32c::crc32c(body).to_be_bytes()[..], body].concat()
 }

@@ -1,8 +1,8 @@
-//! Reloads certificates while the server runs.
+//! Reloads certificates while the server is running, and warns before they expire.
 //!
-//! A helper thread checks the files every ten seconds. Invalid files are logged, and the current
-//! certificate stays in use. After a temporary error, the next check reads the files again. The log
-//! warns some days before a certificate expires, also one of another server.
+//! A worker thread checks the files every ten seconds. If they are invalid, the error is logged and
+//! the current certificates stay in use. After a temporary error, the next check reads the files
+//! again. Expiry warnings also cover the certificates of other servers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,19 +16,19 @@ use crate::settings::{QuorumTls, SecureSettings, quorum, secure};
 use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
-/// Time between two checks of the files, in ms.
+/// The interval between checks of the certificate files.
 const CHECK_INTERVAL_MS: i64 = 10_000;
 const DAY_S: i64 = 86_400;
 /// A warning is logged this many days before a certificate expires.
 const WARNING_DAYS: [i64; 5] = [1, 3, 7, 14, 30];
-/// Certificates of other servers whose expiry is watched. Further ones are not.
+/// The maximum number of peer certificates monitored for expiry. Additional ones are ignored.
 const PEERS_MAX: usize = 256;
 
-/// When a certificate or revocation list expires, and which warning was logged last.
+/// The expiry time of a certificate or revocation list, and the last warning logged about it.
 #[derive(Debug)]
 struct Expiry {
     at_s: i64,
-    /// The smallest of [`WARNING_DAYS`] that was logged; -1 after the expiry.
+    /// The smallest of the [`WARNING_DAYS`] logged so far, or -1 once the expiry has been logged.
     warned_days: i64,
 }
 
@@ -37,7 +37,7 @@ impl Expiry {
         Expiry { at_s, warned_days: i64::MAX }
     }
 
-    /// The last day and the days that are left, when another line is due.
+    /// Returns the expiry date and the number of days left, if another warning is due.
     fn take_due(&mut self) -> Option<(String, i64)> {
         let remaining_days = days_left(self.at_s, now_s());
         let threshold = if remaining_days < 0 {
@@ -53,20 +53,20 @@ impl Expiry {
     }
 }
 
-/// Certificates as they are in use.
+/// The TLS configuration built from a key store and a trust store.
 #[derive(Clone, Debug)]
 pub struct InUse {
-    /// What they were read from.
+    /// The stores that the certificates were loaded from.
     pub stores: Stores,
     /// The TLS configuration for accepted connections.
     pub server: Server,
-    /// The one for connections to other servers; `None` for the client port.
+    /// The TLS configuration for connecting to other servers, or `None` for the client port.
     pub client: Option<Client>,
-    /// When this server's certificate expires, in seconds since 1970.
+    /// The expiry time of this server's certificate, as a Unix timestamp.
     pub expires_s: Option<i64>,
 }
 
-/// The result of a check of the files.
+/// The result of checking the certificate files for changes.
 #[derive(Debug)]
 enum Look {
     Same,
@@ -74,7 +74,7 @@ enum Look {
     Refused(Vec<Stamp>, Fault),
 }
 
-/// The files of the certificates for clients, or of those for other servers.
+/// Watches one set of certificate files, and reloads them when they change.
 #[derive(Debug)]
 pub struct Certificates {
     in_use: InUse,
@@ -82,17 +82,17 @@ pub struct Certificates {
     helper: Pool<Look>,
     due_ms: i64,
     own: Option<Expiry>,
-    /// Of the lists of revoked certificates.
+    /// The expiry of the certificate revocation lists.
     revoked: Option<Expiry>,
-    /// Of other servers' certificates, by subject and hosts.
+    /// The expiry of each peer certificate, keyed by its subject and hosts.
     others: BTreeMap<String, Expiry>,
 }
 
 impl InUse {
-    /// Opens the files of these settings.
+    /// Loads the certificates from `stores`.
     ///
     /// # Errors
-    /// When they cannot be used.
+    /// Fails if a file is unreadable or invalid.
     pub fn open(stores: &Stores) -> Result<InUse, Fault> {
         let (server, client, opened) = if stores.family == quorum::FAMILY {
             let (configs, opened) = quorum::open(stores)?;
@@ -108,20 +108,20 @@ impl InUse {
         Ok(InUse { stores: stores.clone(), server, client, expires_s })
     }
 
-    /// The certificates for clients that the settings have opened, if they have.
+    /// Returns the client port's certificates, if they were loaded with the settings.
     pub fn for_clients(secure: &SecureSettings) -> Option<InUse> {
         let (server, expires_s) = secure.opened.clone()?;
         Some(InUse { stores: secure.stores.clone(), server, client: None, expires_s })
     }
 
-    /// The same for a port with HTTPS.
+    /// Returns an HTTPS port's certificates, if they were loaded with the settings.
     pub fn for_http(port: &HttpPort) -> Option<InUse> {
         let stores = port.stores.clone()?;
         let (server, expires_s) = port.opened.clone()?;
         Some(InUse { stores, server, client: None, expires_s })
     }
 
-    /// The certificates between servers that the settings have opened, if they have.
+    /// Returns the certificates for quorum TLS, if they were loaded with the settings.
     pub fn between_servers(tls: &QuorumTls) -> Option<InUse> {
         let (configs, expires_s) = tls.opened.clone()?;
         Some(InUse {
@@ -145,14 +145,15 @@ impl InUse {
     }
 }
 
-/// Days until a certificate expires; below 0 afterwards. Both times are in seconds since 1970.
+/// Returns the number of days until a certificate expires, which is negative after it has expired.
+/// Both arguments are Unix timestamps.
 pub fn days_left(expires_s: i64, now_s: i64) -> i64 {
     (expires_s - now_s).div_euclid(DAY_S)
 }
 
 impl Certificates {
-    /// Watches the files of these certificates. Accepted and dialed handshakes are counted
-    /// together.
+    /// Starts watching the files of the given certificates. Incoming and outgoing handshakes share
+    /// the same statistics.
     pub fn new(mut in_use: InUse, wake: &Wake) -> Certificates {
         let stats = Arc::clone(in_use.server.stats());
         in_use.count_by(&stats);
@@ -171,12 +172,12 @@ impl Certificates {
         watcher
     }
 
-    /// The certificates for new connections.
+    /// Returns the certificates to use for new connections.
     pub fn in_use(&self) -> &InUse {
         &self.in_use
     }
 
-    /// When the files are checked next.
+    /// Returns the time of the next file check.
     pub fn deadline_ms(&self) -> i64 {
         self.due_ms
     }
@@ -184,7 +185,8 @@ impl Certificates {
     /// Switches to new certificates.
     ///
     /// # Errors
-    /// When that is another certificate which has expired: the old ones stay in use.
+    /// Fails if the certificate has changed and the new one has already expired. The current
+    /// certificates then stay in use.
     pub fn replace(&mut self, mut in_use: InUse) -> Result<(), String> {
         let has_changed = in_use.expires_s != self.in_use.expires_s;
         if let Some(at_s) = in_use.expires_s
@@ -221,7 +223,7 @@ impl Certificates {
         self.log_expiry();
     }
 
-    /// Watches the expiry of another server's certificate.
+    /// Starts monitoring another server's certificate for expiry.
     pub fn watch_other(&mut self, info: &Info) {
         let hosts = certificate::hosts_named(info);
         let name = printable(&format!("{} for {}", info.subject, hosts.join(", ")));
@@ -236,7 +238,7 @@ impl Certificates {
         }
     }
 
-    /// Checks the files when that is due. Returns new certificates, if there are any.
+    /// Starts a file check if one is due. Returns the new certificates if a check has loaded any.
     pub fn look(&mut self, now_ms: i64) -> Option<&InUse> {
         if now_ms >= self.due_ms {
             self.due_ms = now_ms + CHECK_INTERVAL_MS;

@@ -1,4 +1,4 @@
-//! The listening socket: how it is made, and the limits at accept.
+//! Opens listening sockets and accepts connections from them.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -11,45 +11,46 @@ use nix::sys::socket::{
     sockopt,
 };
 
-/// How long accepting pauses after an error that isn't the connection's own, such as running out of
-/// descriptors.
+/// How long to stop accepting after an error that affects all connections, such as running out of
+/// file descriptors.
 pub const ACCEPT_PAUSE_MS: i64 = 10;
-/// Consecutive transient failures of `accept` that are retried at once.
+/// The maximum number of consecutive transient `accept` errors that are retried immediately.
 const ATTEMPTS_MAX: u32 = 16;
 
-/// What the address `0.0.0.0` means. The address `::` means both IPv4 and IPv6 on every port.
+/// The meaning of the address `0.0.0.0`. The address `::` always means both IPv4 and IPv6.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ipv4Wildcard {
-    /// For the client ports, which operators may have protected with only an IPv4 firewall.
+    /// Used for the client ports, which may be protected only by an IPv4 firewall.
     Ipv4Only,
-    /// For the HTTP ports, as in Java. IPv6 is left out if another program has the port there.
+    /// Used for the HTTP ports, to match Java. IPv6 is skipped if another program uses the IPv6
+    /// port.
     AlsoIpv6,
 }
 
-/// A socket that clients connect to.
+/// A nonblocking listening socket that backs off after errors.
 #[derive(Debug)]
 pub struct Listener {
-    /// None once it is closed.
+    /// The socket, or `None` after it has been closed.
     socket: Option<TcpListener>,
     address: SocketAddr,
-    /// There may be more to accept.
+    /// Whether connections may be waiting to be accepted.
     ready: bool,
-    /// Don't accept before this time, `Now::mono_ms`.
+    /// The monotonic time at which accepting resumes after an error.
     resume_ms: i64,
-    /// The last attempt failed, and the error was returned.
+    /// Whether an error has been returned since the last successful `accept`.
     failing: bool,
-    /// It was not passed by a socket unit.
+    /// Whether the server opened the socket itself, rather than receiving it from a socket unit.
     own: bool,
 }
 
 impl Listener {
-    /// Calls [`Listener::open`] with [`Ipv4Wildcard::Ipv4Only`].
+    /// Calls [`PortListener::open`] with [`Ipv4Wildcard::Ipv4Only`].
     pub fn bind(address: SocketAddr, backlog: Option<i32>) -> io::Result<Listener> {
         Listener::open(address, Ipv4Wildcard::Ipv4Only, backlog)
     }
 
-    /// Opens a TCP port of the server. A wildcard address falls back to IPv4 where the kernel has no
-    /// IPv6. Without a `backlog`, the accept queue has the kernel's maximum length.
+    /// Listens on a TCP address. A wildcard address falls back to IPv4 if the kernel does not
+    /// support IPv6. Without a `backlog`, the accept queue has the kernel's maximum length.
     pub fn open(
         mut address: SocketAddr,
         wildcard: Ipv4Wildcard,
@@ -87,11 +88,14 @@ impl Listener {
         })
     }
 
-    /// A socket that was opened before, by the service manager or by this program's last start, and
-    /// listens already. `backlog`: as for [`Listener::bind`]; `None` leaves the queue as it is.
+    /// Wraps a socket that is already listening.
+    ///
+    /// For a socket from a socket unit, pass `None` to leave its accept queue unchanged. For a
+    /// socket kept from the previous process, pass `Some` with the backlog for
+    /// [`PortListener::bind`].
     ///
     /// # Errors
-    /// An error of the operating system.
+    /// Fails if the socket cannot be configured.
     pub fn passed(fd: OwnedFd, backlog: Option<Option<i32>>) -> io::Result<Listener> {
         if let Some(backlog) = backlog {
             listen(&fd, accept_backlog(backlog))?;
@@ -110,8 +114,8 @@ impl Listener {
         })
     }
 
-    /// Its descriptor, if it is open and no socket unit holds it anyway: for the service manager to
-    /// keep.
+    /// Returns the descriptor for the service manager to keep across a restart. Returns `None` if
+    /// the socket is closed or belongs to a socket unit.
     pub fn own_fd(&self) -> Option<BorrowedFd<'_>> {
         if !self.own {
             return None;
@@ -119,21 +123,22 @@ impl Listener {
         self.socket.as_ref().map(|socket| socket.as_fd())
     }
 
-    /// Where it listens, with the port that the kernel chose if 0 was asked for.
+    /// Returns the bound address. If port 0 was requested, it contains the port that the kernel
+    /// chose.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// For registering with the poll; panics once it is closed.
+    /// Returns the socket for registration with a poll. Panics if the listener is closed.
     pub fn source(&mut self) -> &mut TcpListener {
         self.socket.as_mut().expect("a server registers its listener before it closes it")
     }
 
-    /// Moves to another address; open connections stay. If the address is in use, the old socket is
-    /// closed and the bind repeated. The new socket is not registered with the poll.
+    /// Rebinds to another address without affecting established connections. If the address is in
+    /// use, this closes the old socket and tries again. The caller must register the new socket.
     ///
     /// # Errors
-    /// An error of the operating system; the listener is closed then.
+    /// Fails if the address cannot be bound, which leaves the listener closed.
     pub fn move_to(
         &mut self,
         address: SocketAddr,
@@ -152,49 +157,49 @@ impl Listener {
         Ok(())
     }
 
-    /// Whether a socket unit has opened it.
+    /// Returns whether the socket was opened by a socket unit.
     pub fn is_passed(&self) -> bool {
         !self.own
     }
 
-    /// Whether the socket is closed.
     pub fn is_closed(&self) -> bool {
         self.socket.is_none()
     }
 
-    /// Deregisters and closes the socket. The poll would keep reporting one that another process holds.
+    /// Deregisters and closes the socket. Without deregistration, the poll would keep reporting
+    /// events for a socket that another process also has open.
     pub fn leave(&mut self, poll: &Registry) {
         if let Some(socket) = &mut self.socket {
-            // It may not be registered.
+            // The socket may never have been registered.
             let _ = poll.deregister(socket);
         }
         self.close();
     }
 
-    /// Closes the socket. The kernel refuses waiting and later connections, unless the service
-    /// manager holds the socket too: then they wait for the next start.
+    /// Closes the socket. The kernel then refuses pending and new connections, unless the service
+    /// manager also has the socket open. In that case they wait until the server restarts.
     pub fn close(&mut self) {
         self.socket = None;
         self.ready = false;
     }
 
-    /// The poll reports a waiting connection.
+    /// Records that the poll has reported a pending connection.
     pub fn on_ready(&mut self) {
         self.ready = self.socket.is_some();
     }
 
-    /// Whether a connection may be waiting that can be accepted now.
+    /// Returns whether `accept` should be called now.
     pub fn has_work(&self, now_ms: i64) -> bool {
         self.ready && now_ms >= self.resume_ms
     }
 
-    /// When accepting resumes after a pause.
+    /// Returns the time at which accepting resumes, if connections may be pending.
     pub fn deadline_ms(&self) -> Option<i64> {
         self.ready.then_some(self.resume_ms)
     }
 
-    /// The next connection, if any. After an error accepting pauses; of a series of errors only the
-    /// first is returned.
+    /// Accepts the next pending connection, if any. An error pauses accepting briefly, and only the
+    /// first of several consecutive errors is returned.
     pub fn accept(&mut self, now_ms: i64) -> io::Result<Option<(TcpStream, SocketAddr)>> {
         let Some(socket) = &self.socket else { return Ok(None) };
         let mut attempts = 0;
@@ -220,12 +225,12 @@ impl Listener {
     }
 }
 
-/// Whether this process can bind the IPv6 wildcard address.
+/// Returns whether this process can bind the IPv6 wildcard address.
 pub fn has_ipv6() -> bool {
     std::net::UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok()
 }
 
-/// Whether an error of `accept` is transient.
+/// Returns whether `accept` can be retried immediately after this error.
 fn is_transient(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted)
 }
@@ -246,8 +251,8 @@ fn open(address: SocketAddr, backlog: Option<i32>) -> nix::Result<OwnedFd> {
     Ok(fd)
 }
 
-/// The length of an accept queue. The kernel caps it at net.core.somaxconn; nix accepts no number
-/// above the usual value of that, only "the maximum".
+/// Returns the accept queue length, which the kernel caps at `net.core.somaxconn`. The nix crate
+/// rejects values above `SOMAXCONN`, so a larger value is replaced with the kernel's maximum.
 fn accept_backlog(backlog: Option<i32>) -> Backlog {
     Backlog::new(backlog.unwrap_or(libc::SOMAXCONN)).unwrap_or(Backlog::MAXALLOWABLE)
 }
@@ -288,7 +293,7 @@ mod tests {
         let mut listener = Listener::bind(old, None).unwrap();
         let _early = std::net::TcpStream::connect(old).unwrap();
         let (_accepted, _) = listener.accept(0).unwrap().unwrap();
-        // The same port on all addresses is taken by the old socket until that is closed.
+        // The old socket conflicts with the wildcard address on the same port until it is closed.
         let all_interfaces = SocketAddr::new("0.0.0.0".parse().unwrap(), old.port());
         let poll = mio::Poll::new().unwrap();
         listener.move_to(all_interfaces, None, poll.registry()).unwrap();

@@ -1,5 +1,7 @@
-//! Limits log lines about refused clients and servers, which reconnect several times a second: the
-//! same line about a host is logged once a minute.
+//! Rate-limits log messages about refused clients and servers.
+//!
+//! A refused host may reconnect several times a second, so each message about it is logged only
+//! once a minute.
 
 use std::collections::{HashSet, VecDeque};
 use std::fmt::Display;
@@ -7,35 +9,37 @@ use std::net::{IpAddr, SocketAddr};
 
 use log::Level;
 
-/// Time between two equal lines about a host, in ms.
+/// The minimum interval between identical messages about a host.
 const INTERVAL_MS: i64 = 60_000;
-/// Client addresses that are logged in a minute at most.
+/// The maximum number of distinct messages about clients that are logged per minute.
 const CLIENTS_MAX: usize = 1024;
 
-/// A host, and a text about it.
+/// A host and a message about that host.
 type MessageKey = (IpAddr, String);
 
-/// The lines of the last minute.
+/// A rate limiter that remembers the messages logged in the last minute.
 #[derive(Debug)]
 pub struct LogLimit {
     recent: HashSet<MessageKey>,
-    /// The same lines with their times, oldest first, so that a flood of refusals causes no search.
+    /// The entries of `recent` with their times, oldest first, so that expiring them needs no
+    /// search.
     logged_ms: VecDeque<(MessageKey, i64)>,
     lines_max: usize,
 }
 
 impl LogLimit {
-    /// Allows `lines_max` different lines a minute, so that other hosts cannot fill the log.
+    /// Creates a limiter that allows `lines_max` distinct messages per minute, so that remote hosts
+    /// cannot flood the log.
     pub fn new(lines_max: usize) -> LogLimit {
         LogLimit { recent: HashSet::new(), logged_ms: VecDeque::new(), lines_max }
     }
 
-    /// The limit for lines about clients.
+    /// Creates a limiter for messages about clients.
     pub fn for_clients() -> LogLimit {
         LogLimit::new(CLIENTS_MAX)
     }
 
-    /// Whether a line with this text about this host may be logged now.
+    /// Returns whether this message about `host` may be logged now, and records it if so.
     pub fn is_due(&mut self, host: IpAddr, text: &str, now_ms: i64) -> bool {
         while let Some((line, at_ms)) = self.logged_ms.front()
             && now_ms - at_ms >= INTERVAL_MS
@@ -55,12 +59,12 @@ impl LogLimit {
         is_due
     }
 
-    /// WARN when the line is due, else DEBUG.
+    /// Returns `Warn` if the message may be logged now, or `Debug` if it is rate-limited.
     pub fn level(&mut self, host: IpAddr, text: &str, now_ms: i64) -> Level {
         if self.is_due(host, text, now_ms) { Level::Warn } else { Level::Debug }
     }
 
-    /// Logs an event about a client: one warning a minute for each address, whatever the reason.
+    /// Logs an event about a client, with at most one warning per minute for each address.
     pub fn warn(&mut self, event: &str, peer: SocketAddr, reason: impl Display, now_ms: i64) {
         let level = self.level(peer.ip(), "", now_ms);
         log::log!(level, "{event} peer={peer} reason=\"{reason}\"");

@@ -1,24 +1,33 @@
-//! Sockets: listeners, and the connections of clients and other servers. Every buffer is bounded.
+//! Manages listening sockets and the connections to clients and other servers.
 //!
-//! Moves bytes and cuts them into frames; knows no opcode and decides nothing. Nothing here blocks:
-//! each call does what the kernel allows at once and returns. The limits, and what happens at each:
+//! This module transfers bytes and splits them into frames, but makes no protocol decisions. Its
+//! calls never block, and every buffer has a limit.
 //!
-//! | limit | value | consequence |
-//! |---|---|---|
-//! | [`clients::conn::OUTPUT_SOFT_BYTES`] queued for a client | 1 MiB | its requests are not read |
-//! | [`clients::conn::OUTPUT_HARD_BYTES`] queued before one more reply | 16 MiB | closed, session lives |
-//! | [`clients::OUTPUT_TOTAL_BYTES`] queued for all | 1 GiB | clients above 1 MiB are closed |
-//! | unread replies of all, with socket buffers | 1/4 of a memory limit | requests wait, then slow readers are closed |
-//! | [`clients::INPUT_TOTAL_BYTES`] of unfinished frames | 256 MiB | a client that needs more is closed |
-//! | [`clients::client_port::OVERSIZED_BYTES_MAX`] of a frame | 64 MiB | closed |
-//! | [`clients::REQUESTS_PER_TURN_MAX`] of a client in a turn | 1024 | the others go first |
-//! | [`clients::io_thread::WINDOW_BYTES`] read ahead by a network thread | 64 KiB | the client is not read |
-//! | [`clients::io_thread::REPORTS_BYTES_MAX`] of a thread for the loop | 1 MiB | it reads no client |
-//! | [`peers::OUTPUT_BYTES_MAX`] queued for another server | 256 MiB | closed |
-//! | [`peers::ACCEPTED_MAX`] connections of other servers | 256 | reset at accept |
-//! | [`peers::FIRST_BYTE_MS`] without a byte of one of those | 10 s | closed |
-//! | [`peers::SILENCE_MS`] without a byte during its SASL | 5 s | closed |
-//! | [`peers::FLUSH_MS`] to flush one that is being closed | 2 s | closed |
+//! The following limits apply to clients:
+//!
+//! - [`clients::conn::OUTPUT_SOFT_BYTES`] (1 MiB): a client with more queued output is paused.
+//! - [`clients::conn::OUTPUT_HARD_BYTES`] (16 MiB): a client with more queued output is
+//!   disconnected, but its session survives.
+//! - [`clients::OUTPUT_TOTAL_BYTES`] (1 GiB): if the total output is larger, clients above the soft
+//!   limit are disconnected.
+//! - A quarter of the memory limit: if unread replies and their socket buffers need more, requests
+//!   wait and slow readers are eventually disconnected.
+//! - [`clients::INPUT_TOTAL_BYTES`] (256 MiB): a client is disconnected if its incomplete frame
+//!   takes the total input above this size.
+//! - [`clients::framing::OVERSIZED_BYTES_MAX`] (64 MiB): a larger frame closes the connection.
+//! - [`clients::REQUESTS_PER_TURN_MAX`] (1024): further requests wait for the next turn.
+//! - [`clients::io_thread::WINDOW_BYTES`] (64 KiB): a network thread reads no further ahead for one
+//!   client.
+//! - [`clients::io_thread::REPORTS_BYTES_MAX`] (1 MiB): a network thread stops reading until the
+//!   event loop takes its reports.
+//!
+//! The following limits apply to other servers:
+//!
+//! - [`peers::OUTPUT_BYTES_MAX`] (256 MiB): a connection with more queued output is closed.
+//! - [`peers::ACCEPTED_MAX`] (256): additional incoming connections are reset.
+//! - [`peers::FIRST_BYTE_MS`] (10 s): a new connection is closed if no data arrives in this time.
+//! - [`peers::SILENCE_MS`] (5 s): a connection is closed if it is idle this long during SASL.
+//! - [`peers::FLUSH_MS`] (2 s): a closing connection discards its output after this time.
 
 pub mod log_limit;
 pub mod certificates;

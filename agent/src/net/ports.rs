@@ -1,4 +1,4 @@
-//! The ports where clients connect: one, or one with TLS and one without.
+//! Accepts clients on the main client port and on the optional second port for TLS.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,21 +10,21 @@ use mio::{Interest, Registry, Token};
 use crate::net::listen::Listener;
 use crate::settings::PortKind;
 
-/// A client that has connected.
+/// A newly accepted socket, the client's address, and the kind of port that it connected to.
 pub type Arrival = (TcpStream, SocketAddr, PortKind);
 
 #[derive(Debug)]
 pub struct Ports {
-    /// The port that the operator sees first: the one without TLS, if there is one.
+    /// The plaintext port if there is one, and otherwise the TLS port.
     pub main: Listener,
-    /// What its clients speak.
+    /// The protocols that the main port accepts.
     pub kind: PortKind,
-    /// A second one, with TLS.
+    /// An additional port that accepts only TLS.
     pub secure: Option<Listener>,
 }
 
 impl Ports {
-    /// The port that accepts only TLS.
+    /// Returns the address of the port that accepts only TLS, if there is one.
     pub fn secure_address(&self) -> Option<SocketAddr> {
         match (&self.secure, self.kind) {
             (Some(listener), _) => Some(listener.address()),
@@ -33,10 +33,7 @@ impl Ports {
         }
     }
 
-    /// Registers the listeners under these tokens.
-    ///
-    /// # Errors
-    /// An error of the operating system.
+    /// Registers the listeners with a poll, using the given tokens.
     pub fn register(&mut self, registry: &Registry, main: Token, secure: Token) -> io::Result<()> {
         registry.register(self.main.source(), main, Interest::READABLE)?;
         match &mut self.secure {
@@ -45,29 +42,29 @@ impl Ports {
         }
     }
 
-    /// The poll reports a connection at the second port.
+    /// Records that the poll has reported a pending connection on the TLS port.
     pub fn on_secure_ready(&mut self) {
         if let Some(secure) = &mut self.secure {
             secure.on_ready();
         }
     }
 
-    /// Whether a client may be waiting that can be accepted at once.
+    /// Returns whether `accept` should be called now.
     #[inline]
     pub fn have_work(&self, now_ms: i64) -> bool {
         self.main.has_work(now_ms) || self.secure.as_ref().is_some_and(|port| port.has_work(now_ms))
     }
 
-    /// When accepting resumes after a pause.
+    /// Returns the earliest time at which a paused listener resumes accepting.
     pub fn deadline_ms(&self) -> Option<i64> {
         let secure = self.secure.as_ref().and_then(Listener::deadline_ms);
         [self.main.deadline_ms(), secure].into_iter().flatten().min()
     }
 
-    /// The next client, if there is one.
+    /// Accepts the next pending client from either port, if any.
     ///
     /// # Errors
-    /// As [`Listener::accept`].
+    /// See [`PortListener::accept`].
     pub fn accept(&mut self, now_ms: i64) -> io::Result<Option<Arrival>> {
         if self.main.has_work(now_ms)
             && let Some((socket, peer)) = self.main.accept(now_ms)?
@@ -81,7 +78,7 @@ impl Ports {
         Ok(next.map(|(socket, peer)| (socket, peer, PortKind::Secure)))
     }
 
-    /// Ends listening.
+    /// Deregisters and closes the listeners.
     pub fn leave(&mut self, poll: &Registry) {
         self.main.leave(poll);
         if let Some(secure) = &mut self.secure {
@@ -89,7 +86,7 @@ impl Ports {
         }
     }
 
-    /// The sockets that the service manager may keep, as [`Listener::own_fd`].
+    /// Returns the descriptors for the service manager to keep. See [`PortListener::own_fd`].
     pub fn own_fds(&self) -> Vec<BorrowedFd<'_>> {
         let secure = self.secure.as_ref().and_then(Listener::own_fd);
         [self.main.own_fd(), secure].into_iter().flatten().collect()

@@ -1,6 +1,6 @@
-//! Names to addresses, on threads of its own: the system's resolver may block for many seconds.
+//! Resolves host names on worker threads, because the system resolver can block for many seconds.
 //!
-//! Threads are started when the first name is asked for; addresses that are literals need none.
+//! The threads start with the first lookup, so a server that uses only IP addresses has none.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -8,19 +8,19 @@ use std::net::{IpAddr, SocketAddr};
 use crate::settings::hosts;
 use crate::worker::{Pool, Wake};
 
-/// One slow lookup must not delay the others.
+/// There are several threads so that one slow lookup does not delay the others.
 const THREADS: usize = 3;
 
-/// A host, by name or address, and a port.
+/// A host name or IP address, and a port.
 pub type HostPort = (String, u16);
 
 type LookupResult<K> = (K, Vec<SocketAddr>);
 
-/// Looks up names. The key `K` identifies a lookup.
+/// An asynchronous name resolver. A key of type `K` identifies each lookup.
 #[derive(Debug)]
 pub struct Resolver<K: Send + 'static>(Pool<LookupResult<K>>);
 
-/// The addresses themselves, when none of them is a name.
+/// Parses the hosts as IP addresses. Returns `None` if any of them is a host name.
 pub fn literals(names: &[(String, u16)]) -> Option<Vec<SocketAddr>> {
     let literal = |(host, port): &(String, u16)| {
         let ip: IpAddr = host.trim_start_matches('[').trim_end_matches(']').parse().ok()?;
@@ -29,8 +29,8 @@ pub fn literals(names: &[(String, u16)]) -> Option<Vec<SocketAddr>> {
     names.iter().map(literal).collect()
 }
 
-/// All addresses of all names, each once, in their order; of each name IPv4 first. Waits for the system's
-/// resolver.
+/// Resolves all names, blocking on the system resolver. The result has no duplicates and follows
+/// the order of `names`, with each name's IPv4 addresses first.
 pub fn look_up(names: &[(String, u16)]) -> Vec<SocketAddr> {
     let mut addresses: Vec<SocketAddr> = Vec::new();
     for (host, port) in names {
@@ -44,7 +44,7 @@ pub fn look_up(names: &[(String, u16)]) -> Vec<SocketAddr> {
 }
 
 impl<K: Send + 'static> Resolver<K> {
-    /// `wake` is called when a lookup has ended.
+    /// Creates a resolver that calls `wake` whenever a lookup finishes.
     pub fn new(wake: &Wake) -> Resolver<K> {
         Resolver(Pool::new("resolver", THREADS, wake))
     }
@@ -52,12 +52,12 @@ impl<K: Send + 'static> Resolver<K> {
     /// Starts a lookup.
     ///
     /// # Errors
-    /// When no thread can be started.
+    /// Fails if a worker thread cannot be started.
     pub fn ask(&mut self, key: K, name: HostPort) -> io::Result<()> {
         self.0.run(move || (key, look_up(&[name])))
     }
 
-    /// The next result; it has no address when the name does not exist.
+    /// Takes the next finished lookup. Its address list is empty if the name could not be resolved.
     #[inline]
     pub fn next_found(&mut self) -> Option<LookupResult<K>> {
         self.0.next_result()

@@ -1,13 +1,15 @@
-//! Sockets that the service manager holds: those of socket units, and our own across a restart.
+//! Takes over sockets from the service manager, which come from socket units or from the previous
+//! server process.
 //!
-//! | name | from | what it is |
+//! | Name | Source | Purpose |
 //! |---|---|---|
-//! | `client`, `secure` | socket units | where clients connect, without TLS and with it, whatever the settings say |
-//! | `quorum`, `election` | socket units | where other servers connect, likewise |
-//! | `kept-client`, `kept-quorum`, `kept-election` | this program's last start | what it listened on |
-//! | `connection`, `state` | this program's last stop | the connections of its clients; see `handover` |
+//! | `client`, `secure` | Socket units | The plaintext and TLS client ports |
+//! | `quorum`, `election` | Socket units | The ports for other servers |
+//! | `kept-client`, `kept-quorum`, `kept-election` | Previous process | Its listening sockets |
+//! | `connection`, `state` | Previous process | Its client connections (see `handover`) |
 //!
-//! A kept socket is reused only if the settings give the same address; all others are closed.
+//! A socket unit overrides the configured address. A kept socket is reused only if its address is
+//! still configured, and is closed otherwise.
 
 use std::net::SocketAddr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -21,16 +23,16 @@ use crate::sys;
 
 /// The name under which a socket unit passes the client port.
 pub const CLIENT: &str = "client";
-/// The name under which a socket unit passes the port for clients with TLS.
+/// The name under which a socket unit passes the TLS client port.
 const SECURE: &str = "secure";
-/// The prefix of the names under which the service manager keeps our sockets.
+/// The name prefix for listening sockets that the service manager keeps across a restart.
 pub const KEPT: &str = "kept-";
-/// The name under which it keeps the connections of clients.
+/// The name under which the service manager keeps client connections.
 pub const CONNECTION: &str = "connection";
-/// The name under which it keeps their state.
+/// The name under which the service manager keeps the state of the client connections.
 pub const STATE: &str = "state";
 
-/// The name for a port of other servers.
+/// Returns the name of a peer port, as used in socket units and log messages.
 pub fn name_of(port: Port) -> &'static str {
     match port {
         Port::Election => "election",
@@ -38,21 +40,21 @@ pub fn name_of(port: Port) -> &'static str {
     }
 }
 
-/// The passed sockets that are not used yet.
+/// The sockets from the service manager that have not been claimed yet.
 #[derive(Debug, Default)]
 pub struct PassedSockets {
     sockets: Vec<(String, OwnedFd)>,
-    /// Names of sockets that were kept, used or not.
+    /// The names of all descriptors kept from the previous process, including claimed ones.
     kept: Vec<String>,
     /// The descriptors named [`CONNECTION`] and [`STATE`].
     pub handed_over: Vec<(String, OwnedFd)>,
 }
 
 impl PassedSockets {
-    /// Takes over what was passed to this process.
+    /// Takes ownership of the descriptors that were passed to this process.
     ///
     /// # Errors
-    /// One line with the remedy, when a descriptor is invalid.
+    /// Returns a message with a suggested fix if a descriptor is invalid.
     pub fn take() -> Result<PassedSockets, String> {
         let descriptors = sys::listen_fds::take().map_err(|error| {
             format!("LISTEN_FDS: {error}; only the service manager should set this variable")
@@ -83,7 +85,8 @@ impl PassedSockets {
             }
             if !is_listening(&fd) {
                 if kept.is_some() {
-                    // A start has shut it down, and has failed before it could give it back.
+                    // An earlier process shut this socket down, and then failed before it could
+                    // remove the socket from the service manager.
                     continue;
                 }
                 return Err(format!(
@@ -103,10 +106,11 @@ impl PassedSockets {
         Ok(passed)
     }
 
-    /// Opens the client port: the socket of a unit, or the kept one of this address, or a new one.
+    /// Opens the client port. This prefers a socket unit, then a kept socket with the same address,
+    /// and otherwise binds a new socket.
     ///
     /// # Errors
-    /// An error of the operating system.
+    /// Fails if the socket cannot be bound or configured.
     pub fn client(
         &mut self,
         wanted: SocketAddr,
@@ -118,11 +122,11 @@ impl PassedSockets {
         }
     }
 
-    /// Opens the port for clients that accepts only TLS. It is kept under the name of the other
-    /// port, because earlier versions know no other and would not start.
+    /// Opens the client port that accepts only TLS. Its socket is kept under the same name as the
+    /// plaintext port, because earlier versions refuse to start if they receive an unknown name.
     ///
     /// # Errors
-    /// An error of the operating system.
+    /// Fails if the socket cannot be bound or configured.
     pub fn secure(
         &mut self,
         wanted: SocketAddr,
@@ -134,10 +138,11 @@ impl PassedSockets {
         }
     }
 
-    /// The socket of a unit, if there is one; warns if the settings give another address.
+    /// Claims the socket with this name from a socket unit, if there is one. Logs a warning if its
+    /// address differs from the configured address.
     ///
     /// # Errors
-    /// An error of the operating system.
+    /// Fails if the socket cannot be configured.
     pub fn from_unit(
         &mut self,
         name: &str,
@@ -150,7 +155,7 @@ impl PassedSockets {
             }
         }
 
-        // The one that fits, if several are passed; else the first.
+        // Prefer the socket with the configured address, and fall back to the first one.
         let is_match = |index: &&usize| {
             address_of(&self.sockets[**index].1)
                 .is_some_and(|address| is_same_address(address, wanted))
@@ -169,10 +174,10 @@ impl PassedSockets {
         Ok(Some(listener))
     }
 
-    /// A socket of our own: the one that was kept, or a new one.
+    /// Reuses a socket kept from the previous process, or binds a new one.
     ///
     /// # Errors
-    /// An error of the operating system.
+    /// Fails if the socket cannot be bound or configured.
     pub fn own(
         &mut self,
         name: &str,
@@ -187,7 +192,7 @@ impl PassedSockets {
             return Listener::passed(self.sockets.remove(index).1, Some(backlog));
         }
 
-        // An unwanted kept socket may block the wanted address.
+        // A kept socket that is no longer needed could prevent binding the new address.
         self.sockets.retain(|(other_name, fd)| {
             let conflicts = other_name.starts_with(KEPT)
                 && (other_name.strip_prefix(KEPT) == Some(name)
@@ -200,7 +205,8 @@ impl PassedSockets {
         Listener::bind(wanted, backlog)
     }
 
-    /// Closes all kept listeners, so that their ports are opened again. Returns their number.
+    /// Closes all kept listeners so that their ports can be bound again. Returns how many were
+    /// closed.
     pub fn close_kept(&mut self) -> usize {
         let mut count = 0;
         for (_, fd) in self.sockets.extract_if(.., |(name, _)| name.starts_with(KEPT)) {
@@ -210,22 +216,23 @@ impl PassedSockets {
         count
     }
 
-    /// The names of the kept sockets, which the service manager may drop once those in use are
-    /// stored again.
+    /// Returns the names of the kept descriptors. The service manager can drop them once the
+    /// sockets that are still in use have been stored again.
     pub fn kept(&self) -> &[String] {
         &self.kept
     }
 
-    /// The unused sockets of units, by name and address.
+    /// Returns the name and address of each unclaimed socket from a socket unit.
     pub fn unused(&self) -> impl Iterator<Item = (&str, Option<SocketAddr>)> {
         let units = self.sockets.iter().filter(|(name, _)| !name.starts_with(KEPT));
         units.map(|(name, fd)| (name.as_str(), address_of(fd)))
     }
 }
 
-/// Frees a listener's address. Closing it is not enough, because the service manager also holds it.
+/// Frees a listener's address. Closing the socket is not enough, because the service manager also
+/// has it open.
 fn stop_listening(fd: &OwnedFd) {
-    // It may have stopped already.
+    // The socket may already have been shut down.
     let _ = shutdown(fd.as_raw_fd(), Shutdown::Both);
 }
 
@@ -243,13 +250,13 @@ fn address_of(fd: &OwnedFd) -> Option<SocketAddr> {
     address.as_sockaddr_in6().map(|ipv6| SocketAddr::V6((*ipv6).into()))
 }
 
-/// Whether a kept socket accepts the same clients as a new socket for `wanted` would.
+/// Returns whether a kept socket accepts the same clients as a new socket for `wanted` would.
 fn can_reuse(kept: SocketAddr, wanted: SocketAddr) -> bool {
     let changes_family = wanted.ip().is_unspecified() && kept.is_ipv6() != wanted.is_ipv6();
     is_same_address(kept, wanted) && !(changes_family && has_ipv6())
 }
 
-/// Whether two addresses are the same; 0.0.0.0 and [::] count as equal.
+/// Returns whether two addresses are equal, treating `0.0.0.0` and `::` as the same address.
 fn is_same_address(a: SocketAddr, b: SocketAddr) -> bool {
     let wildcard = a.ip().is_unspecified() && b.ip().is_unspecified();
     a.port() == b.port() && (wildcard || a.ip().to_canonical() == b.ip().to_canonical())
@@ -279,7 +286,8 @@ mod tests {
         assert_eq!(passed.unused().count(), 0);
     }
 
-    /// The service manager holds it still when another address of the same port is opened.
+    /// The service manager still has the old socket open when the same port is bound on a new
+    /// address.
     #[test]
     fn a_kept_socket_is_not_in_the_way_of_another_address() {
         let (_reserved, address) = reserve_port();
@@ -321,7 +329,7 @@ mod tests {
         let (_reserved, address) = reserve_port();
         let (name, fd) = kept_at(address);
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
-        // While it is open, a new socket could not bind the address.
+        // Binding a new socket would fail here, because the kept socket is still open.
         let listener = passed.client(address, Some(7)).unwrap();
         assert_eq!(listener.address(), address);
         drop(listener);
@@ -334,7 +342,8 @@ mod tests {
         std::net::TcpListener::bind(old).expect("the old place is free");
     }
 
-    /// Goal: after a start that could not open a new port, the next one tries again, with either address.
+    /// Goal: if startup fails to bind a new port, the next startup can try either the old or the
+    /// new address.
     #[test]
     fn a_kept_socket_that_a_failed_start_has_shut_down_is_given_back() {
         let (_reserved, old) = reserve_port();

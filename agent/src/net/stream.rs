@@ -1,6 +1,6 @@
-//! The byte stream of a client or peer connection: a socket, with or without TLS.
+//! Provides a nonblocking byte stream with optional TLS, for both client and peer connections.
 //!
-//! The one place that handles readiness, short reads and the orderly end of TLS. It never blocks.
+//! This module handles socket readiness, short reads and the graceful shutdown of TLS.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::os::fd::AsFd;
@@ -10,40 +10,40 @@ use mio::net::TcpStream;
 use nix::sys::socket::{setsockopt, sockopt};
 use zk_secure::tls::{Error, TlsStream};
 
-/// The first byte of a connection with TLS. Without TLS a client begins with 0 to 3 or a letter, a
-/// server with 0 (proposals, votes of old versions), 0xff (votes) or 0x5f (SASL).
+/// The first byte of a TLS connection. Without TLS, a client starts with a byte from 0 to 3 or a
+/// letter. A server starts with 0 (quorum packets and legacy votes), 0xff (votes) or 0x5f (SASL).
 pub const TLS_FIRST_BYTE: u8 = 0x16;
-/// Reads that drain a closing connection, so that its last reply is not lost.
+/// The maximum number of reads used to drain a closing connection, so that its last reply is not
+/// lost.
 const LAST_READS_MAX: usize = 16;
 
-/// The result of a handshake step: the connection's TLS state, and whether the handshake is complete.
+/// The TLS state after a handshake step, and whether the handshake is complete.
 pub type Shaken = (Box<TlsStream>, Result<bool, Error>);
 
-/// A connection's bytes.
+/// A TCP socket with an optional TLS layer.
 #[derive(Debug)]
 pub struct Stream {
     socket: TcpStream,
     tls: Option<Box<TlsStream>>,
 }
 
-/// What the edge-triggered poll has reported of a socket, and in which queues of its table the
-/// connection is.
+/// A socket's readiness as reported by the edge-triggered poll, and the work queues that it is in.
 #[derive(Debug, Default)]
 pub struct Readiness {
-    /// The socket may have something to read.
+    /// Whether the socket may have data to read.
     pub readable: bool,
-    /// The other side has closed its half; read until the end of the stream.
+    /// Whether the remote end has closed its side. The socket must then be read to the end.
     pub hung_up: bool,
-    /// The kernel's buffer was full; do not write before a writable event.
+    /// Whether the send buffer is full. Writing must then wait for a writable event.
     pub blocked: bool,
-    /// It is queued to be read.
+    /// Whether the connection is queued for reading.
     pub in_ready: bool,
-    /// It is queued to be flushed.
+    /// Whether the connection is queued for flushing.
     pub in_dirty: bool,
 }
 
 impl Readiness {
-    /// Records an event; true when the socket should be read.
+    /// Records an event, and returns whether the socket should be read.
     #[inline]
     pub fn on_event(&mut self, event: &Event) -> bool {
         let hung_up = event.is_read_closed() || event.is_error();
@@ -52,13 +52,15 @@ impl Readiness {
         hung_up || event.is_readable()
     }
 
-    /// True when the caller has to queue the connection to be read.
+    /// Marks the connection as queued for reading. Returns whether the caller must add it to the
+    /// queue.
     #[inline]
     pub fn enter_ready(&mut self) -> bool {
         !std::mem::replace(&mut self.in_ready, true)
     }
 
-    /// True when the caller has to queue the connection to be flushed.
+    /// Marks the connection as queued for flushing, unless its send buffer is full. Returns whether
+    /// the caller must add it to the queue.
     #[inline]
     pub fn enter_dirty(&mut self) -> bool {
         !self.blocked && !std::mem::replace(&mut self.in_dirty, true)
@@ -66,7 +68,7 @@ impl Readiness {
 }
 
 impl Stream {
-    /// A new connection, without TLS so far. A socket option that fails does not end it.
+    /// Wraps a socket, initially without TLS. Errors from setting socket options are ignored.
     pub fn new(socket: TcpStream, keepalive: bool) -> Stream {
         let _ = socket.set_nodelay(true);
         if keepalive {
@@ -75,10 +77,10 @@ impl Stream {
         Stream { socket, tls: None }
     }
 
-    /// Peeks whether the other side begins with TLS; `None` when it has sent nothing yet.
+    /// Peeks at the first byte to detect TLS. Returns `None` if no data has arrived yet.
     ///
     /// # Errors
-    /// When the connection has ended.
+    /// Fails if the connection is closed or broken.
     pub fn begins_with_tls(&self) -> io::Result<Option<bool>> {
         let mut first = [0];
         match self.socket.peek(&mut first) {
@@ -93,22 +95,22 @@ impl Stream {
         }
     }
 
-    /// The socket, for its options and its registration.
+    /// Returns the underlying socket, for setting options and registering it with a poll.
     pub fn socket(&mut self) -> &mut TcpStream {
         &mut self.socket
     }
 
-    /// The socket, without its TLS.
+    /// Returns the underlying socket and discards the TLS state.
     pub fn into_socket(self) -> TcpStream {
         self.socket
     }
 
-    /// Puts TLS on the connection.
+    /// Attaches a TLS layer to the connection.
     pub fn seal(&mut self, tls: Box<TlsStream>) {
         self.tls = Some(tls);
     }
 
-    /// Takes the TLS state out and returns the next handshake step, for a helper thread.
+    /// Moves the TLS state into a closure that runs the next handshake step on a worker thread.
     pub fn take_handshake_step(&mut self) -> Option<impl FnOnce() -> Shaken + use<>> {
         let mut tls = self.tls.take()?;
         Some(move || {
@@ -117,25 +119,26 @@ impl Stream {
         })
     }
 
-    /// The other side's own certificate, if it has presented one.
+    /// Returns the remote end's leaf certificate, if it presented one.
     pub fn certificate(&self) -> Option<&[u8]> {
         Some(self.sealed()?.certificates()?.first()?)
     }
 
-    /// The socket and the TLS state.
+    /// Borrows the socket and the TLS state at the same time.
     pub fn parts(&mut self) -> (&mut TcpStream, Option<&mut TlsStream>) {
         (&mut self.socket, self.tls.as_deref_mut())
     }
 
-    /// The connection's TLS, if it has one.
+    /// Returns the TLS state, if the connection has one.
     pub fn sealed(&self) -> Option<&TlsStream> {
         self.tls.as_deref()
     }
 
-    /// Reads once. Returns 0 at the end of the stream, and `None` when there is nothing to read.
+    /// Performs one read. Returns `Some(0)` at the end of the stream, or `None` if no data is
+    /// available.
     ///
     /// # Errors
-    /// When the connection is broken.
+    /// Fails if the connection is broken.
     #[inline]
     pub fn read(&mut self, buffer: &mut [u8], ready: &mut Readiness) -> io::Result<Option<usize>> {
         loop {
@@ -146,8 +149,8 @@ impl Stream {
             };
             match read {
                 Ok((count, has_more)) => {
-                    // A short read has emptied the socket, and later bytes cause a new event. An end
-                    // of the stream that came with this event causes none.
+                    // After a short read the socket is empty, and new data will trigger another
+                    // event. A hangup is not reported again, so reading must continue in that case.
                     ready.readable &= has_more || ready.hung_up;
                     return Ok(Some(count));
                 }
@@ -161,7 +164,7 @@ impl Stream {
         }
     }
 
-    /// As [`Stream::write`], for the frames of a client: with TLS each one ends its record.
+    /// Writes frames to a client like `write`, but ends the TLS record after each frame.
     #[inline]
     pub fn write_frames(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.tls {
@@ -172,7 +175,8 @@ impl Stream {
         }
     }
 
-    /// Logs the one failure of a write that is not the other side's or the network's.
+    /// Logs a write error if the TLS keys have reached their usage limit. All other write errors
+    /// are caused by the remote end or the network.
     fn log_write_error(&self, error: &io::Error) {
         let cause = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
         if let Some(cause) = cause.filter(|cause| cause.has_used_up_keys()) {
@@ -182,15 +186,16 @@ impl Stream {
         }
     }
 
-    /// Whether [`Stream::flush`] has something to write.
+    /// Returns whether the TLS layer has buffered output that needs to be flushed.
     #[inline]
     pub fn owes(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.owed() > 0)
     }
 
-    /// Prepares the close of a client's socket. `is_orderly`: its last reply must reach it.
+    /// Prepares a client's socket to be closed. Set `is_orderly` if the last reply must be
+    /// delivered.
     pub fn leave(&mut self, is_orderly: bool, buffer: &mut [u8], ready: &mut Readiness) {
-        // Unread input would turn the close into a reset, which discards our last reply.
+        // Closing a socket with unread input sends a reset, which would discard the last reply.
         for _ in 0..LAST_READS_MAX {
             let may_read = is_orderly && ready.readable && !buffer.is_empty();
             if !may_read || !matches!(self.read(buffer, ready), Ok(Some(1..))) {
@@ -202,11 +207,11 @@ impl Stream {
         }
     }
 
-    /// Sends TLS's close_notify, before the socket is closed.
+    /// Sends the TLS `close_notify` alert. Call this before closing the socket.
     pub fn end(&mut self) {
         if let Some(tls) = &mut self.tls {
             tls.end();
-            // It is omitted when the socket is full.
+            // The alert is skipped if the send buffer is full.
             let _ = tls.flush(&mut self.socket);
         }
     }
@@ -218,7 +223,7 @@ pub fn reset_on_close(socket: &impl AsFd) {
     let _ = setsockopt(socket, sockopt::Linger, &linger);
 }
 
-/// `WouldBlock` means that the socket is full; any other error ends the connection.
+/// `WouldBlock` means that the send buffer is full. Any other error is fatal to the connection.
 impl Write for Stream {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -243,7 +248,7 @@ impl Write for Stream {
         }
     }
 
-    /// Writes what TLS still has to send: encrypted bytes that the socket did not take, and its own messages.
+    /// Writes the TLS layer's buffered output, which includes encrypted data and protocol messages.
     #[inline]
     fn flush(&mut self) -> io::Result<()> {
         match &mut self.tls {

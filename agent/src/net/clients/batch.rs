@@ -1,33 +1,34 @@
-//! The bytes of one read from a client.
+//! Iterates over the frames that one read from a client has returned.
 
 use crate::net::clients::client_port::{Framing, Item};
 
-/// One read of a connection, to be cut into items.
+/// The bytes from one read of a connection, and the current parsing position.
 #[derive(Debug)]
 pub struct Batch {
     pub(super) bytes: Vec<u8>,
     pub(super) at: usize,
     pub(super) end: usize,
-    /// `bytes` is the connection's own, not a shared buffer.
+    /// Whether `bytes` belongs to the connection rather than to the pool of shared buffers.
     pub(super) own: bool,
     pub(super) framing: Framing,
     pub(super) frames: usize,
-    /// Bytes that the unfinished item lacks at least; 0 when the batch was left before its end.
+    /// The minimum number of bytes needed to complete the next item, or 0 if parsing stopped before
+    /// the end of the batch.
     pub(super) missing: usize,
-    /// The stream has ended after these bytes.
+    /// Whether the stream ends after these bytes.
     pub ended: bool,
-    /// A network thread has read them, and will send the replies.
+    /// Whether a network thread read these bytes and will send the replies.
     pub is_handed_off: bool,
 }
 
 impl Batch {
-    /// The bytes of an open session's requests.
+    /// Returns the unparsed bytes if they start with a request of an established session.
     #[inline]
     pub fn requests(&self) -> Option<&[u8]> {
         self.framing.is_at_frame().then(|| &self.bytes[self.at..self.end])
     }
 
-    /// The next item. Frames above `length_max` are oversized.
+    /// Parses the next item. A frame longer than `length_max` is treated as oversized.
     #[inline]
     pub fn next(&mut self, length_max: usize) -> Item<'_> {
         let (item, used) = self.framing.next(&self.bytes[self.at..self.end], length_max);
@@ -43,12 +44,12 @@ impl Batch {
         item
     }
 
-    /// Frames taken so far.
+    /// Returns the number of frames parsed so far.
     pub fn frames(&self) -> usize {
         self.frames
     }
 
-    /// Whether the next frame is the handshake.
+    /// Returns whether the next frame is the connect request.
     pub fn is_first(&self) -> bool {
         !self.framing.is_greeted()
     }

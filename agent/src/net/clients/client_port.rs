@@ -1,8 +1,8 @@
-//! Cuts what a client sent into frames, four-letter words and refusals.
+//! Splits a client's byte stream into frames and four-letter words, without performing I/O.
 //!
-//! Pure: no socket in here. The four bytes in front of a frame are its length; in front of the
-//! first frame they may be a four-letter word instead. Everything after a word is ignored, but for
-//! the mask of `stmk`, which has to come in the same read.
+//! Each frame starts with a four-byte length. A client may send a four-letter word instead of its
+//! first frame. Everything after the word is ignored, except for the mask of `stmk` or `self`,
+//! which must arrive in the same read.
 
 use std::fmt;
 
@@ -10,44 +10,44 @@ use zk_wire::frame::{Cut, cut};
 
 use crate::settings::four_letter::{Word, four_letter};
 
-/// Largest frame whose body is skipped so that its request can be answered with an error.
+/// The largest oversized frame that is skipped and answered with an error. A larger frame closes
+/// the connection.
 pub const OVERSIZED_BYTES_MAX: usize = 64 << 20;
-/// The core gets at least this many bytes of an oversized frame: its xid and its opcode.
+/// The minimum prefix of an oversized frame that the core receives. It covers the xid and opcode.
 pub const OVERSIZED_HEAD_BYTES: usize = 8;
-/// It gets at most this many.
+/// The maximum prefix of an oversized frame that the core receives.
 const OVERSIZED_HEAD_BYTES_MAX: usize = 4096;
 
-/// The state of the framing of one connection.
+/// The state of one connection's frame decoder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Framing {
-    /// The handshake has been received.
+    /// Whether the connect request has been received.
     greeted: bool,
-    /// Bytes of an oversized frame that are still to be thrown away.
+    /// The number of bytes of an oversized frame that remain to be discarded.
     skip: u32,
 }
 
 impl Framing {
-    /// Between two frames of an open session.
+    /// The state between two frames of an established session.
     pub const GREETED: Framing = Framing { greeted: true, skip: 0 };
 
-    /// Whether the next byte begins a frame of an open session.
+    /// Returns whether the next byte starts a frame of an established session.
     #[inline]
     pub fn is_at_frame(&self) -> bool {
         self.greeted && self.skip == 0
     }
 }
 
-/// What comes next from a client.
+/// The result of decoding the next part of a client's input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Item<'a> {
-    /// The body of a whole frame.
+    /// The body of a complete frame.
     Frame(&'a [u8]),
-    /// The first bytes of a frame that is too long; the rest is thrown away as it comes. Also its
-    /// length.
+    /// The first bytes and the length of an oversized frame. The rest is discarded as it arrives.
     Oversized(&'a [u8], i32),
-    /// A four-letter word, with the mask if it is `stmk` and the mask is there.
+    /// A four-letter word and its mask, if it has one.
     Word(Word, Option<i64>),
-    /// Incomplete: at least this many bytes are missing.
+    /// The input is incomplete, and at least this many more bytes are needed.
     Wait(usize),
     /// The stream is invalid, and must be closed.
     Refused(BadLength),
@@ -56,19 +56,18 @@ pub enum Item<'a> {
 /// An invalid frame length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadLength {
-    /// The length as sent.
     pub length: i32,
 }
 
 impl BadLength {
-    /// Whether these are the first bytes of a client that speaks TLS.
+    /// Returns whether the length is actually the start of a TLS handshake.
     pub fn is_tls(self) -> bool {
         self.length >> 16 == 0x1603
     }
 }
 
-/// The answer to a client that speaks TLS to a port without it: alert 70, so that the client reports another cause
-/// than the end of the connection.
+/// The TLS `protocol_version` alert, which is sent to a client that attempts TLS on a plaintext
+/// port. It lets the client report a more useful error than a closed connection.
 pub const NO_TLS: [u8; 7] = [0x15, 3, 1, 0, 2, 2, 70];
 
 impl fmt::Display for BadLength {
@@ -85,12 +84,12 @@ impl fmt::Display for BadLength {
 }
 
 impl Framing {
-    /// Whether the first frame has come.
+    /// Returns whether the first frame has been received.
     pub fn is_greeted(&self) -> bool {
         self.greeted
     }
 
-    /// Takes the next item from the front of `bytes` and returns it with the bytes consumed.
+    /// Decodes the item at the start of `bytes`, and returns it with the number of bytes consumed.
     #[inline]
     pub fn next<'a>(&mut self, bytes: &'a [u8], length_max: usize) -> (Item<'a>, usize) {
         if self.skip > 0 {
@@ -140,7 +139,7 @@ impl Framing {
     }
 }
 
-/// Whether a frame is a ConnectRequest for an existing session.
+/// Returns whether a `ConnectRequest` frame asks to resume an existing session.
 pub fn renews(frame: &[u8]) -> bool {
     frame.get(16..24).is_some_and(|session_id| session_id != [0; 8])
 }
@@ -219,8 +218,8 @@ mod tests {
         assert_eq!(framing.next(&bytes[105..], MAX), (Item::Frame(b"x"), 5));
     }
 
-    /// Goal: whatever the bytes and however they are cut, the same items come out.
-    /// Method: random streams, read at once and byte by byte.
+    /// Goal: the decoded items do not depend on how the stream is split into reads.
+    /// Method: decode random streams all at once and byte by byte, and compare the results.
     #[test]
     fn cutting_the_stream_elsewhere_changes_nothing() {
         let mut state = 7u64;
@@ -241,7 +240,8 @@ mod tests {
         }
     }
 
-    /// The bodies of all frames, and the first 8 bytes of the oversized ones.
+    /// Decodes `stream` in reads of `step` bytes. Returns the frame bodies, with oversized ones
+    /// truncated to 8 bytes.
     fn frames(stream: &[u8], step: usize) -> Vec<Vec<u8>> {
         let mut framing = greeted();
         let mut bodies = Vec::new();

@@ -1,4 +1,4 @@
-//! How connections end, and when their slots are free again.
+//! Closes client connections and frees their slots.
 
 use std::net::SocketAddr;
 
@@ -10,18 +10,19 @@ use crate::net::clients::io_thread::Order;
 use crate::net::clients::pause::PauseReason;
 use crate::net::stream::reset_on_close;
 
-/// Clients that have hung up and are closed in one turn. Thousands at once would keep the others waiting.
+/// The number of hangups handled in one turn. Handling thousands at once would delay other clients.
 const PARTING_PER_TURN: usize = 64;
 
 impl Clients {
-    /// Moves some of the clients that have hung up to `ready`: one more for each that was
-    /// `accepted` in this turn, so that connections end as fast as they arrive.
+    /// Moves a limited number of clients that have hung up to the ready queue. The limit grows by
+    /// the number `accepted` in this turn, so that connections are closed as fast as they arrive.
     pub fn ready_parting(&mut self, accepted: usize) {
         let count = self.parting.len().min(PARTING_PER_TURN + accepted);
         self.ready.extend(self.parting.drain(..count));
     }
 
-    /// Closes a client when everything queued has been sent, or after a while if it doesn't read.
+    /// Closes a connection after its output has been sent, or after a timeout if the client does
+    /// not read it.
     pub fn close(&mut self, slot: u32, now_ms: i64) {
         let deadline = now_ms + self.limits.handshake_ms;
         let Some(conn) = self.get_mut(slot) else { return };
@@ -31,14 +32,15 @@ impl Clients {
 
         conn.pause.insert(PauseReason::Closing);
         let is_sent = conn.queue.is_empty() && !conn.place.owes() && !conn.io.blocked;
-        // Only its thread knows whether a handed-off socket is full.
+        // Only the network thread knows whether a handed-off socket's send buffer is full.
         if !is_sent || conn.place.is_handed_off() {
             conn.flush_until_ms = deadline;
             let generation = conn.generation;
             self.deadlines.push_back((deadline, slot, generation));
         }
 
-        // A server that loses its leader closes all clients, which takes several turns.
+        // Closing through the flush queue spreads the work over several turns. This matters when a
+        // server loses its leader and disconnects all clients.
         self.make_dirty(slot);
     }
 
@@ -52,7 +54,7 @@ impl Clients {
         }
     }
 
-    /// Ends a connection at once; what was queued for it is lost.
+    /// Closes a connection immediately and discards its queued output.
     pub fn drop_now(&mut self, slot: u32) {
         if self.budget.is_limited() && self.get(slot).is_some_and(Conn::has_unsent) {
             self.discard_output_on_close(slot);
@@ -86,24 +88,26 @@ impl Clients {
         self.gone.push((slot, (!conn.pause.is_closing()).then_some(conn.peer)));
     }
 
-    /// Takes a closed connection that has not been reported to the core: its slot, and its address unless
-    /// it was closed in order.
+    /// Takes the next closed connection that has not been reported to the core. Returns its slot
+    /// and, unless the server closed it gracefully, the client's address.
     pub fn pop_gone(&mut self) -> Option<(u32, Option<SocketAddr>)> {
         self.gone.pop()
     }
 
-    /// Whether a closed connection has yet to be reported to the core.
+    /// Returns whether a closed connection has yet to be reported to the core.
     pub fn has_gone(&self) -> bool {
         !self.gone.is_empty()
     }
 
-    /// The core knows that the client of this slot is gone; the slot may be used again.
+    /// Makes a slot available for reuse. The core must already know that its client has
+    /// disconnected.
     pub fn release(&mut self, slot: u32) {
         debug_assert!(self.get(slot).is_none());
         self.free.push(slot);
     }
 
-    /// Closes each client that has not sent its first frame, or read its last reply, in time.
+    /// Disconnects clients that took too long to send their first frame or to read their last
+    /// reply.
     pub fn expire(&mut self, now_ms: i64) {
         while let Some(&(deadline, slot, generation)) = self.deadlines.front() {
             if deadline > now_ms {
@@ -111,7 +115,7 @@ impl Clients {
             }
             self.deadlines.pop_front();
             let Some(conn) = self.get(slot) else { continue };
-            // The deadline of the handshake may come while the connection closes.
+            // A closing connection may still have a handshake deadline, which no longer applies.
             let is_overdue = if conn.pause.is_closing() {
                 deadline >= conn.flush_until_ms
             } else {
@@ -128,8 +132,8 @@ impl Clients {
         }
     }
 
-    /// When [`Clients::expire`], [`Clients::take_unread`] or [`Clients::check_budget`] is due,
-    /// `Now::mono_ms`.
+    /// Returns the monotonic time at which [`Clients::expire`], [`Clients::check_liveness`] or
+    /// [`Clients::check_budget`] must next be called.
     pub fn deadline_ms(&self) -> Option<i64> {
         let expiry = self.deadlines.front().map(|&(deadline, ..)| deadline);
         [expiry, self.held.deadline_ms(), self.budget.deadline_ms()].into_iter().flatten().min()

@@ -1,8 +1,8 @@
-//! One client's socket and what is kept for it: unfinished input and unsent output.
+//! The state of one client connection, including its unprocessed input and unsent output.
 //!
-//! An idle connection keeps no buffer. Input is read into a buffer that all connections share; only
-//! an incomplete frame is kept here, so memory grows with the bytes received, never with an
-//! announced length.
+//! An idle connection owns no buffers. Input is read into buffers that all connections share, and
+//! only the unprocessed bytes are stored here. Memory use therefore depends on the bytes received,
+//! never on the length that a frame claims to have.
 
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, RawFd};
@@ -15,48 +15,48 @@ use crate::net::clients::pause::{PauseReason, PauseReasons};
 use crate::net::clients::queue::Queue;
 use crate::net::stream::{Readiness, Stream};
 
-/// Bytes queued for a client above which its requests are not read.
+/// The server stops reading a client's requests when its queued output exceeds this size.
 pub const OUTPUT_SOFT_BYTES: usize = 1 << 20;
-/// Bytes queued for a client, beside its largest reply, above which nothing more is queued: it is
-/// closed, its session lives.
+/// The server disconnects a client when its queued output exceeds this size, not counting the
+/// largest reply. The client's session survives.
 pub const OUTPUT_HARD_BYTES: usize = 16 << 20;
-/// From this many bytes of an incomplete frame on, input is read directly into its buffer.
+/// Once an incomplete frame reaches this size, further input is read directly into its buffer.
 pub const READ_DIRECT_BYTES: usize = 16 << 10;
 
-/// The stage of a connection before the core learns of it.
+/// The progress of a connection's TLS handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry {
-    /// The first byte decides whether the client speaks TLS.
+    /// Waiting for the first byte, which shows whether the client uses TLS.
     Undecided,
-    /// The TLS handshake waits for the client.
+    /// Waiting for the client to continue the handshake.
     Shaking,
     /// The socket is ready, and the connection is queued for its next handshake step.
     Queued,
-    /// A helper thread computes for the handshake, or looks up the names in the certificate.
+    /// A worker thread is running a handshake step or resolving the names in the certificate.
     Computing,
-    /// The core knows the client.
+    /// The handshake is complete, or the client does not use TLS.
     Done,
 }
 
-/// Who drives a socket. It is registered with that poll for both directions, edge-triggered.
+/// The thread that performs a socket's I/O. The socket is registered with that thread's poll for
+/// edge-triggered read and write events.
 #[derive(Debug)]
 pub enum Place {
     Loop(Stream),
-    /// A network thread.
     Thread(HandedOff),
 }
 
-/// What the loop knows of a socket that a network thread drives.
+/// The event loop's record of a socket that it has handed off to a network thread.
 #[derive(Debug)]
 pub struct HandedOff {
-    /// Bytes that the thread has read since its last credit.
+    /// The number of bytes that the thread has read since it last received credit.
     pub uncredited: usize,
-    /// Bytes that the thread was given and has not reported as sent.
+    /// The number of bytes passed to the thread that it has not yet reported as sent.
     pub unsent: usize,
     tls: Option<Box<Tls>>,
 }
 
-/// What operators see of a handed-off socket's TLS.
+/// A copy of a handed-off socket's TLS details, for status reports.
 #[derive(Debug)]
 struct Tls {
     protocol: &'static str,
@@ -64,7 +64,7 @@ struct Tls {
 }
 
 impl HandedOff {
-    /// For a stream that is about to be handed off.
+    /// Creates the record for a stream that is about to be handed off.
     pub fn of(stream: &Stream) -> HandedOff {
         let certificate = stream.certificate().map(<[u8]>::to_vec);
         let tls =
@@ -74,7 +74,7 @@ impl HandedOff {
 }
 
 impl Place {
-    /// The stream, while the loop drives it: always during a handshake.
+    /// Returns the stream if the event loop owns it, which is always the case during a handshake.
     #[inline]
     pub fn stream(&mut self) -> Option<&mut Stream> {
         match self {
@@ -83,18 +83,18 @@ impl Place {
         }
     }
 
-    /// Whether a network thread drives the socket.
+    /// Returns whether a network thread owns the socket.
     pub fn is_handed_off(&self) -> bool {
         matches!(self, Place::Thread(_))
     }
 
-    /// Whether TLS has bytes that the loop must flush.
+    /// Returns whether the TLS layer has buffered output that the event loop must flush.
     #[inline]
     pub fn owes(&self) -> bool {
         matches!(self, Place::Loop(stream) if stream.owes())
     }
 
-    /// The version of TLS; empty during the handshake, and `None` without TLS.
+    /// Returns the TLS version, or `None` without TLS. The version is empty during the handshake.
     pub fn tls(&self) -> Option<&'static str> {
         match self {
             Place::Loop(stream) => {
@@ -104,7 +104,7 @@ impl Place {
         }
     }
 
-    /// The client's own certificate, if it has presented one.
+    /// Returns the client's leaf certificate, if it presented one.
     pub fn certificate(&self) -> Option<&[u8]> {
         match self {
             Place::Loop(stream) => stream.certificate(),
@@ -131,50 +131,49 @@ pub struct LivenessState {
     pub was_active: bool,
 }
 
-/// A client's connection.
+/// A client connection and its buffers.
 #[derive(Debug)]
 pub struct Conn {
-    /// Who drives its socket.
     pub place: Place,
-    /// Its stage.
     pub entry: Entry,
-    /// Where it comes from; IPv4-mapped addresses are IPv4 here.
+    /// The client's address. An IPv4-mapped IPv6 address is stored as IPv4.
     pub peer: SocketAddr,
     /// Distinguishes this connection from an earlier one in the same slot.
     pub generation: u32,
-    /// The state of its framing.
     pub framing: Framing,
-    /// An incomplete frame, or frames that must wait.
+    /// Unprocessed input, which is an incomplete frame or a backlog of complete frames.
     pub partial: Vec<u8>,
-    /// Output that the kernel didn't take yet.
+    /// Output that has not been written to the socket yet.
     pub queue: Queue,
-    /// Frames received.
+    /// The number of frames received.
     pub received: u64,
-    /// When it was accepted, wall clock in ms.
+    /// The wall-clock time at which the connection was accepted.
     pub accepted_wall_ms: i64,
-    /// Bytes of a large request that are counted against the limit of all.
+    /// The bytes that this client's incomplete request has reserved under `largeRequestMaxBytes`.
     pub large_bytes: usize,
-    /// What the poll has reported. A handed-off socket is readable only when its stream has ended.
+    /// The socket's readiness. A handed-off socket is marked readable only after end of stream.
     pub io: Readiness,
     pub pause: PauseReasons,
     pub flush: FlushState,
     pub liveness: LivenessState,
-    /// Until then a closing connection may send what it has left, `Now::mono_ms`.
+    /// The monotonic time by which a closing connection must have sent its remaining output.
     pub flush_until_ms: i64,
-    /// `partial` may hold whole frames.
+    /// Whether `input` may contain complete frames.
     pub backlog: bool,
-    /// Its other end is a thread of the admin port.
+    /// Whether the client is one of the admin port's threads.
     pub is_internal: bool,
-    /// The largest piece of its output since that was last short.
+    /// The size of the largest reply queued since the output was last within the soft limit.
     pub largest_bytes: u32,
-    /// Its socket, only for measuring memory. A network thread may have closed it already.
+    /// The socket's descriptor, used only to measure memory. A network thread may already have
+    /// closed it.
     pub raw_socket: RawFd,
-    /// Under a memory limit, how much output it may have left unread. The value saturates.
+    /// A saturating estimate of the output that the client has not read. It is updated only under a
+    /// memory limit.
     pub unread_estimate_bytes: u16,
 }
 
 impl Conn {
-    /// Takes over a socket that was just accepted.
+    /// Creates the state for a newly accepted socket.
     pub fn new(
         socket: TcpStream,
         peer: SocketAddr,
@@ -206,19 +205,20 @@ impl Conn {
         }
     }
 
-    /// Whether its requests may be handled now.
+    /// Returns whether the client's requests may be handled now.
     #[inline]
     pub fn is_served(&self) -> bool {
         self.pause.is_empty()
     }
 
-    /// Whether a request of its session has begun to arrive.
+    /// Returns whether a request after the connect request has been partially received.
     #[inline]
     pub fn is_within_frame(&self) -> bool {
         self.framing.is_greeted() && !(self.partial.is_empty() && self.framing.is_at_frame())
     }
 
-    /// Its output has grown by `bytes`, to `unsent`. Returns whether it is too long to read on.
+    /// Records that the output has grown by `bytes` to a total of `unsent`. Returns whether the
+    /// client is now paused because it has too much output.
     #[inline]
     pub fn note_output(&mut self, bytes: usize, unsent: usize) -> bool {
         let was_full = self.pause.contains(PauseReason::OutputFull);
@@ -234,14 +234,14 @@ impl Conn {
         is_full
     }
 
-    /// Whether there may be requests to handle.
+    /// Returns whether the client may have requests that can be handled now.
     #[inline]
     pub fn has_work(&self) -> bool {
         self.is_served() && self.entry == Entry::Done && (self.io.readable || self.backlog)
     }
 
-    /// Bytes that the kernel has not taken yet. For a handed-off socket it is up to
-    /// [`SENT_BYTES_MIN`] too high.
+    /// Returns the number of bytes not yet written to the socket. For a handed-off socket, the
+    /// result may be too high by up to [`SENT_BYTES_MIN`].
     #[inline]
     pub fn unsent(&self) -> usize {
         match &self.place {
@@ -250,7 +250,8 @@ impl Conn {
         }
     }
 
-    /// Whether output waits for the client; a thread reports that only of larger amounts.
+    /// Returns whether output is waiting to be sent. Small amounts on a network thread are ignored,
+    /// because they may already have been sent.
     pub fn has_unsent(&self) -> bool {
         !self.queue.is_empty() || self.unsent() >= SENT_BYTES_MIN
     }

@@ -1,29 +1,29 @@
-//! Counters about clients, for operators.
+//! Defines the client connection counters that are exported as metrics.
 
-/// Counters about clients since the start, or since they were reset.
+/// Client connection statistics since startup or since the last reset.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
-    /// Connections refused at accept or at the handshake.
+    /// Connections refused immediately or during the handshake.
     pub rejected: u64,
-    /// Connections that the client or the network ended.
+    /// Connections closed by the client or by a network failure.
     pub dropped: u64,
-    /// Connections closed because no handshake came in time.
+    /// Connections closed because the handshake timed out.
     pub handshake_late: u64,
-    /// Connections closed because of the limits of large requests or of unfinished input.
+    /// Connections closed for exceeding the limit on large requests or on incomplete input.
     pub large_rejected: u64,
-    /// Connections closed because they didn't read their output.
+    /// Connections closed because the client did not read its replies.
     pub output_overflows: u64,
     /// Frames and four-letter words received.
     pub packets_received: u64,
-    /// Answers to four-letter words.
+    /// Four-letter words answered.
     pub words_answered: u64,
-    /// Connections refused because too many TLS handshakes were under way.
+    /// Connections refused because too many TLS handshakes were in progress.
     pub handshakes_exceeded: u64,
-    /// Clients on this host that chose plain text on a port that also takes TLS.
+    /// Plaintext connections from this host to a port that also accepts TLS.
     pub plain_local: u64,
-    /// Those on other hosts.
+    /// Plaintext connections from other hosts to a port that also accepts TLS.
     pub plain_remote: u64,
     pub bytes_received: u64,
-    /// Bytes handed to the kernel or queued for it.
+    /// Bytes written to sockets or queued for writing.
     pub bytes_sent: u64,
 }

@@ -1,10 +1,9 @@
-//! TLS handshakes of clients. The core learns of a client when its handshake is complete.
+//! Performs TLS handshakes with clients, before their connections are reported to the core.
 //!
-//! The loop reads and writes; helper threads do the cryptography. A refused client is logged with
-//! the reason.
+//! The event loop does the I/O, and worker threads do the cryptography.
 //!
-//! When thousands connect at once, their first bytes stay in the kernel until a helper is free, and handshakes that
-//! have begun go first. So the loop does little for them in each turn.
+//! When thousands of clients connect at once, their first bytes stay in the kernel until a worker
+//! is free, and handshakes that have already started take priority. This keeps each turn short.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
@@ -24,18 +23,18 @@ use crate::net::stream::{Shaken, Stream, reset_on_close};
 use crate::settings::{PortKind, SecureSettings};
 use crate::worker::{Pool, Wake};
 
-/// Helper threads for handshakes, at most. One processor is left to the loop.
+/// The maximum number of handshake threads. One CPU is always left for the event loop.
 const THREADS_MAX: usize = 4;
-/// Steps of handshakes that the helpers have at a time, and that the loop begins in a turn. Other clients wait.
+/// The maximum number of handshake steps that can be pending, or be started in one turn. Additional
+/// clients have to wait.
 const STEPS_MAX: usize = 32;
 
 /// A client whose handshake is complete.
 #[derive(Debug)]
 pub struct Opened {
     pub slot: u32,
-    /// Its address.
     pub peer: IpAddr,
-    /// Its x509 id, if it has presented a certificate that gives one.
+    /// The client's `x509` identity, if it presented a certificate that contains one.
     pub certificate: Option<String>,
 }
 
@@ -43,19 +42,19 @@ pub struct Opened {
 #[derive(Debug)]
 pub struct Handshakes {
     tls: Server,
-    /// Which part of a certificate is the client's id.
+    /// The part of a certificate that is used as the client's identity.
     ids: ClientId,
-    /// Handshakes at a time at most.
+    /// The maximum number of concurrent handshakes.
     handshakes_max: usize,
-    /// Handshakes under way.
+    /// The number of handshakes in progress.
     shaking: usize,
-    /// Whether handshakes are refused while the server does not serve.
+    /// Whether to refuse handshakes while the server is not serving clients.
     drops_early: bool,
-    /// Whether they are refused now.
+    /// Whether handshakes are currently being refused.
     shut: bool,
-    /// Slots and generations of the clients whose handshake can go on.
+    /// The slot and generation of each client that is ready for its next handshake step.
     knocking: VecDeque<(u32, u32)>,
-    /// Results come with the slot and the generation of their connection.
+    /// The handshake threads. Each result includes the slot and generation of its connection.
     helpers: Pool<(u32, u32, Shaken)>,
     origins: Origins,
     opened: Vec<Opened>,
@@ -63,7 +62,6 @@ pub struct Handshakes {
 }
 
 impl Handshakes {
-    /// No handshakes yet, with these certificates.
     pub fn new(secure: &SecureSettings, tls: Server, wake: &Wake) -> Handshakes {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         Handshakes {
@@ -81,15 +79,15 @@ impl Handshakes {
         }
     }
 
-    /// Whether a client is waiting and the helpers can take another step.
+    /// Returns whether a client is waiting and the workers have capacity for another step.
     fn has_work(&self) -> bool {
         !self.knocking.is_empty() && self.helpers.pending() < STEPS_MAX
     }
 
-    /// The id of a client whose handshake is over.
+    /// Returns the `x509` identity of a client that has completed its handshake.
     ///
     /// # Errors
-    /// When its certificate is damaged.
+    /// Fails if the client's certificate is malformed.
     fn id_of(&mut self, conn: &Conn, now_ms: i64) -> Result<Option<String>, String> {
         let Some(leaf) = conn.place.certificate() else { return Ok(None) };
         match (self.ids.of(leaf), &self.ids) {
@@ -109,7 +107,7 @@ impl Clients {
         self.tls = Some(Box::new(tls));
     }
 
-    /// Uses new certificates for new connections.
+    /// Replaces the certificates used for new connections.
     pub fn show_certificates(&mut self, new: &InUse) {
         if let Some(tls) = &mut self.tls {
             tls.tls = new.server.clone();
@@ -117,14 +115,15 @@ impl Clients {
         }
     }
 
-    /// Records whether the server serves clients.
+    /// Records whether the server is currently serving clients.
     pub fn set_served(&mut self, is_serving: bool) {
         if let Some(tls) = &mut self.tls {
             tls.shut = tls.drops_early && !is_serving;
         }
     }
 
-    /// Whether a client of such a port may begin its handshake; it is counted then.
+    /// Returns whether a new client may proceed. If its port accepts TLS, this also counts the
+    /// client toward the limit on concurrent handshakes.
     pub(super) fn admits_handshake(&mut self, kind: PortKind, peer: SocketAddr) -> bool {
         if kind == PortKind::Plain {
             return true;
@@ -146,7 +145,8 @@ impl Clients {
         admitted
     }
 
-    /// Logs a client whose stream cannot be cut into frames, and answers one that speaks TLS.
+    /// Logs an invalid frame length. If the client attempted a TLS handshake, also sends it an
+    /// alert.
     pub fn refuse_stream(&mut self, slot: u32, error: BadLength, is_first: bool) {
         let is_tls = is_first && error.is_tls();
         self.note_refusal(slot, if is_tls { Cause::Tls } else { Cause::Malformed }, error);
@@ -155,7 +155,7 @@ impl Clients {
         }
     }
 
-    /// A connection is gone; it may have been at its handshake.
+    /// Updates the handshake count if a connection was closed during its handshake.
     pub(super) fn forget_handshake(&mut self, conn: &Conn) {
         if conn.entry != Entry::Done
             && let Some(tls) = &mut self.tls
@@ -164,17 +164,17 @@ impl Clients {
         }
     }
 
-    /// Handshakes that are under way.
+    /// Returns the number of handshakes in progress.
     pub fn handshakes(&self) -> usize {
         self.tls.as_ref().map_or(0, |tls| tls.shaking)
     }
 
-    /// Whether [`Clients::shake_hands`] has work that no event will announce.
+    /// Returns whether [`Clients::advance_handshakes`] has work to do without waiting for an event.
     pub fn has_handshakes(&self) -> bool {
         self.tls.as_deref().is_some_and(Handshakes::has_work)
     }
 
-    /// Continues the handshakes whose helper is done, and some of those with new input.
+    /// Processes the workers' results, and starts the next step for a limited number of handshakes.
     pub fn shake_hands(&mut self, now_ms: i64) {
         while let Some(step_result) = self.tls.as_mut().and_then(|tls| tls.helpers.next_result()) {
             self.take_back(step_result, now_ms);
@@ -192,12 +192,12 @@ impl Clients {
         }
     }
 
-    /// The next client whose handshake is over.
+    /// Takes the next client that has completed its handshake.
     pub fn next_opened(&mut self) -> Option<Opened> {
         self.tls.as_mut()?.opened.pop()
     }
 
-    /// The socket of a client in its handshake has become readable or writable.
+    /// Handles a socket that has become readable or writable during its handshake.
     pub(super) fn knock(&mut self, slot: u32) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
@@ -231,7 +231,7 @@ impl Clients {
         }
     }
 
-    /// Reads what a client has sent for its handshake.
+    /// Reads a client's handshake data and passes it to a worker.
     fn hear(&mut self, client @ (slot, _): (u32, u32), now_ms: i64) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = super::threads::find(&mut self.slots, client) else { return };
@@ -252,7 +252,7 @@ impl Clients {
         }
     }
 
-    /// Has a helper do the cryptography for what a client has sent.
+    /// Runs the next handshake step on a worker thread.
     fn compute(&mut self, slot: u32, now_ms: i64) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
@@ -267,7 +267,7 @@ impl Clients {
         }
     }
 
-    /// Takes the result of a handshake step from a helper.
+    /// Handles the result of a handshake step.
     fn take_back(&mut self, step_result: (u32, u32, Shaken), now_ms: i64) {
         let (slot, generation, (tls_stream, result)) = step_result;
         let Some(tls) = &mut self.tls else { return };
@@ -277,7 +277,7 @@ impl Clients {
 
         stream.seal(tls_stream);
         conn.entry = Entry::Shaking;
-        // Bytes that the socket does not accept now wait for a writable event.
+        // If the send buffer is full, the remaining bytes are sent after the next writable event.
         conn.io.blocked = stream.flush().is_err();
 
         let checked = match result {
@@ -301,7 +301,7 @@ impl Clients {
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
         let result = result.and_then(|()| tls.id_of(conn, now_ms));
         if let Some((_, Some(tls_stream))) = conn.place.stream().map(Stream::parts) {
-            // A handshake that TLS itself has refused is counted already.
+            // If the TLS layer rejected the handshake, it has already counted the failure.
             tls_stream.count_as(if result.is_ok() { Outcome::Ok } else { Outcome::Name });
         }
 
@@ -314,14 +314,15 @@ impl Clients {
         }
     }
 
-    /// Queues an admitted client for the core.
+    /// Queues an admitted client to be reported to the core.
     fn open(&mut self, slot: u32, certificate: Option<String>) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         tls.shaking -= 1;
         tls.opened.push(Opened { slot, peer: conn.peer.ip(), certificate });
         conn.entry = Entry::Done;
-        // Bytes that arrived with the end of the handshake cause no further event.
+        // Data that arrived together with the last handshake message will not trigger another
+        // event.
         conn.io.readable = true;
         self.make_ready(slot);
     }

@@ -1,24 +1,28 @@
-//! Clients that are not read: the core has paused them, their output is long, or they repeat a request
-//! that is too large. Their pings wait unseen, so the loop reports for them that they live.
+//! Keeps sessions alive while the server is not reading their pings.
 //!
-//! A client with long output must show a sign of life: it takes some of it, or sends something.
+//! The server stops reading from a client if the core pauses it, if it has too much queued output,
+//! or if it repeats an oversized request. The core then sees none of its pings, so the event loop
+//! reports on the client's behalf that it is alive.
+//!
+//! A client with too much output counts as alive only if it reads some output or sends more data.
 
 use super::Clients;
 use super::threads::find;
 use crate::net::clients::io_thread::ClientId;
 use crate::net::clients::pause::PauseReason;
 
-/// Pause between two checks of these clients, in ms.
+/// The interval between liveness checks.
 const CHECK_INTERVAL_MS: i64 = 100;
-/// If no client was read for this long, in ms, the input of network threads is not known any more.
+/// After the event loop has stopped reading for this long, clients on network threads are assumed
+/// to be alive, because the loop cannot see whether they have sent anything.
 const UNKNOWN_AFTER_MS: i64 = 1000;
 
-/// The clients that are checked.
+/// The clients that need liveness checks, and the schedule for those checks.
 #[derive(Debug, Default)]
 pub(super) struct Held {
     clients: Vec<ClientId>,
     next_check_ms: i64,
-    /// Since when the loop reads no client at all.
+    /// The time at which the event loop stopped reading from all clients, if it has stopped.
     declined_ms: Option<i64>,
 }
 
@@ -29,7 +33,7 @@ impl Held {
 }
 
 impl Clients {
-    /// Has a client checked until it is read again and its request is complete.
+    /// Includes a client in the liveness checks until it is resumed and has no incomplete request.
     pub(super) fn hold(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         if !std::mem::replace(&mut conn.liveness.is_monitored, true) {
@@ -38,7 +42,8 @@ impl Clients {
         }
     }
 
-    /// A request was too large. Clients such as Kafka repeat it as soon as they have the error.
+    /// Pauses a client that repeatedly sends oversized requests. Some clients, such as Kafka, retry
+    /// as soon as they receive the error.
     pub fn slow_down(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         conn.pause.on_oversized_request();
@@ -47,8 +52,10 @@ impl Clients {
         }
     }
 
-    /// The clients that live although the core hears nothing of them; none between two checks.
-    /// `is_reading`: whether the loop reads clients in this turn.
+    /// Returns the clients that are alive even though none of their requests reach the core. The
+    /// result is empty if no check is due.
+    ///
+    /// `is_reading` is whether the event loop reads from clients in this turn.
     #[inline]
     pub fn take_unread(&mut self, now_ms: i64, is_reading: bool) -> Vec<u32> {
         let monitor = &mut self.held;

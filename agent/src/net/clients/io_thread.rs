@@ -1,11 +1,15 @@
-//! A network thread: it reads and writes the sockets that the loop has handed off to it, with their TLS.
+//! Implements a network thread, which performs I/O and TLS for sockets that the event loop has
+//! handed off.
 //!
-//! It moves bytes and decides nothing; the loop keeps each connection's state and all limits. The
-//! two share only a [`Post`]. Orders and reports keep their order, and so do a client's bytes.
+//! The thread only transfers bytes. The event loop keeps the connection state and enforces all
+//! limits. They communicate through [`ThreadChannels`], which preserves the order of commands,
+//! reports and each client's data.
 //!
-//! - It reads at most [`WINDOW_BYTES`] of a client beyond what the loop has credited, and nothing
-//!   while [`REPORTS_BYTES_MAX`] wait for the loop. Further bytes stay in the kernel.
-//! - It queues all output that it is given; the loop counts that against the client's limits.
+//! - The thread reads at most [`WINDOW_BYTES`] ahead of the event loop for each client. It stops
+//!   reading entirely while [`REPORTS_BYTES_MAX`] of reports are pending. Any further input stays
+//!   in the kernel.
+//! - The thread queues all output that it receives. The event loop counts this output toward the
+//!   client's limits.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -21,71 +25,72 @@ use crate::net::clients::queue::{Queue, Sent};
 use crate::net::stream::{Readiness, Stream, reset_on_close};
 use crate::worker::wake_of;
 
-/// Bytes of a client that are read before the loop has used them.
+/// The maximum amount of a client's input that is read ahead of the event loop.
 pub const WINDOW_BYTES: usize = 64 << 10;
-/// Output of a client is reported as sent when this many bytes have come together.
+/// The thread reports a client's sent output only after this many bytes have accumulated.
 pub const SENT_BYTES_MIN: usize = 32 << 10;
-/// The size of waiting reports from which no client is read, in bytes.
+/// The thread stops reading from clients while its pending reports are at least this large.
 pub const REPORTS_BYTES_MAX: usize = 1 << 20;
-/// Clients that are read before the loop gets their bytes and new orders are taken.
+/// The maximum number of reads before the thread posts its reports and checks for new commands.
 const READS_PER_ROUND_MAX: usize = 128;
 const EVENTS_MAX: usize = 1024;
 const STACK_BYTES: usize = 512 << 10;
 const WAKER: Token = Token(usize::MAX);
 
-/// What the loop wants. A seat is a socket's place in the thread's table. An order for an empty
-/// seat has no effect: the thread has reported the end of that socket.
+/// A command from the event loop to a network thread.
+///
+/// A *seat* is a socket's index in the thread's table. A command for an empty seat is ignored,
+/// because the thread has already reported that the socket is closed.
 pub enum Order {
-    /// Drive this socket. `readable`: TLS or the kernel may hold bytes that no event will announce.
+    /// Take over a socket. `readable` means that the TLS layer or the kernel may have buffered
+    /// input that will not trigger an event.
     Adopt { seat: u32, client: ClientId, stream: Stream, readable: bool },
-    /// Send this many of the mail's bytes, which are whole frames.
+    /// Send this many bytes from the batch's payload. They consist of complete frames.
     Send(u32, usize),
-    /// The loop has used this many more bytes of the client.
+    /// Allow this many more bytes to be read, because the event loop has consumed earlier input.
     Credit(u32, usize),
-    /// Close the socket when everything is sent, and report that.
+    /// Close the socket after all output has been sent, and then report it as closed.
     Close(u32),
     /// Make the kernel discard unsent output when the socket is closed.
     ResetOnClose(u32),
-    /// Close it now, without a report.
+    /// Close the socket immediately, without reporting it.
     Drop(u32),
     /// Report when all sockets have been read.
     CatchUp,
-    /// The server stops: wake the loop whenever output has left.
+    /// Wake the event loop whenever output has been sent, because the server is shutting down.
     Stopping,
-    /// End the thread, which returns its sockets.
+    /// Exit the thread and return its sockets.
     End,
 }
 
-/// A connection's slot in the loop's table, and its generation there.
+/// A connection's slot in the client table, and its generation.
 pub type ClientId = (u32, u32);
 
-/// The sockets of a thread that has ended, with their unsent output.
+/// The sockets that a thread returns when it exits, with their unsent output.
 pub type Returned = Vec<(ClientId, Stream, Queue)>;
 
-/// What a thread has done.
+/// A report from a network thread to the event loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Report {
-    /// This many of the mail's bytes have come from the client.
+    /// The client has sent this many bytes, which are in the batch's payload.
     Input(ClientId, usize),
-    /// The client's stream has ended after the bytes that were reported.
+    /// The client's stream has ended, and all of its input has been reported.
     Ended(ClientId),
-    /// The kernel has taken this many more bytes.
+    /// This many more bytes have been written to the socket.
     Sent(ClientId, usize),
-    /// The socket is closed: as ordered, or because a write has failed.
+    /// The socket was closed, either on request or because a write failed.
     Gone(ClientId),
-    /// All sockets have been read since [`Order::CatchUp`].
+    /// All sockets have been read since [`ThreadCommand::CatchUp`].
     CaughtUp,
 }
 
-/// What the loop and one thread share.
+/// The state shared between the event loop and one network thread.
 pub struct Post {
-    /// From the loop.
     pub commands: Mailbox<Order>,
-    /// To the loop.
     pub reports: Mailbox<Report>,
-    /// Wakes the thread.
+    /// Wakes the network thread.
     pub wakeup: Bell,
-    /// Bytes of output that the loop has posted and that are neither sent nor discarded.
+    /// The amount of output posted by the event loop that has not been sent or discarded yet.
     pub unsent_bytes: AtomicUsize,
 }
 
@@ -94,35 +99,35 @@ struct Socket {
     stream: Stream,
     io: Readiness,
     queue: Queue,
-    /// Bytes that may still be read; 0 after the end of the stream.
+    /// The number of bytes that may still be read, or 0 after the end of the stream.
     credit: usize,
-    /// Bytes that were sent and not reported yet.
+    /// The number of bytes sent since the last report.
     sent: usize,
     has_ended: bool,
     closing: bool,
 }
 
-/// The state of one thread.
+/// The private state of one network thread.
 pub struct IoThread {
     channels: Arc<Post>,
     loop_wakeup: Arc<Bell>,
     poll: Poll,
     seats: Vec<Option<Box<Socket>>>,
-    /// The seats that have input, each with the connection that had it.
+    /// The seats with pending input. Each entry includes the client, because seats are reused.
     ready: VecDeque<(u32, ClientId)>,
     reports: Mail<Report>,
-    /// Closed after the reports are posted, so that a client which connects again at once usually
-    /// finds its place under `maxClientCnxns` free.
+    /// Sockets to close after the reports have been posted. This order means that a client which
+    /// reconnects immediately is usually not counted twice toward `maxClientCnxns`.
     gone: Vec<Stream>,
     buffer: Vec<u8>,
-    /// Bytes of output that were sent or discarded in this round.
+    /// The amount of output sent or discarded in this round.
     released: usize,
     catch_up: Option<CatchUp>,
     is_stopping: bool,
     has_ended: bool,
 }
 
-/// The progress of [`Order::CatchUp`].
+/// The progress of [`ThreadCommand::CatchUp`].
 #[derive(Clone, Copy)]
 enum CatchUp {
     /// The poll may have more events.
@@ -132,10 +137,10 @@ enum CatchUp {
 }
 
 impl IoThread {
-    /// Starts a thread, which rings `loop_bell` after it has posted reports.
+    /// Starts a network thread, which wakes the event loop whenever it posts reports.
     ///
     /// # Errors
-    /// When the system refuses a descriptor or the thread.
+    /// Fails if a file descriptor or the thread cannot be created.
     pub fn start(
         name: String,
         loop_wakeup: Arc<Bell>,
@@ -186,7 +191,7 @@ impl IoThread {
         self.channels.reports.size() + self.reports.size() < REPORTS_BYTES_MAX
     }
 
-    /// Polls, and sleeps there if there is nothing to do.
+    /// Polls the sockets, and blocks if there is no other work.
     fn wait(&mut self, events: &mut Events) {
         self.channels.wakeup.set_asleep(true);
         let wants_to_read = !self.ready.is_empty() || self.catch_up.is_some();
@@ -262,7 +267,7 @@ impl IoThread {
                 }
                 Order::CatchUp => self.catch_up = Some(CatchUp::Polling),
                 Order::Stopping => {
-                    // The last output may have left just before this order.
+                    // The last output may have been sent just before this command arrived.
                     self.is_stopping = true;
                     self.loop_wakeup.ring();
                 }
@@ -283,7 +288,7 @@ impl IoThread {
         if self.seats.len() <= seat as usize {
             self.seats.resize_with(seat as usize + 1, || None);
         }
-        // A thread that never gets a client needs no buffer.
+        // Allocate the buffer here, so that a thread without clients does not need one.
         self.buffer.resize(WINDOW_BYTES, 0);
         let before = self.seats[seat as usize].replace(Box::new(Socket {
             client,
@@ -299,7 +304,7 @@ impl IoThread {
         self.make_ready(seat);
     }
 
-    /// Sends what is queued and then `frames`, as far as the kernel takes them.
+    /// Writes the queued output followed by `frames`, and queues whatever the socket cannot accept.
     fn send(&mut self, seat: u32, frames: &[u8]) {
         let Some(socket) = self.seats.get_mut(seat as usize).and_then(Option::as_mut) else {
             self.released += frames.len();
@@ -355,7 +360,7 @@ impl IoThread {
         }
     }
 
-    /// Reads once from a client.
+    /// Performs one read from a client.
     fn read(&mut self, seat: u32, client: ClientId) {
         let socket = self.seats.get_mut(seat as usize).and_then(Option::as_mut);
         let Some(socket) = socket.filter(|socket| socket.client == client && !socket.closing)

@@ -1,17 +1,18 @@
-//! Carries items and their bytes between two threads, many at a time.
+//! Passes batches of messages between two threads.
 //!
-//! Buffers are swapped, so a warm mailbox allocates nothing. Posting and taking cost one lock each,
-//! and a system call only if the receiver sleeps. The users bound what they post.
+//! The threads swap buffers, so a mailbox does not allocate in the steady state. Posting or taking
+//! a batch acquires one lock, and needs a system call only if the receiver is asleep. Callers must
+//! limit how much they post.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard};
 
 use crate::worker::Wake;
 
-/// The largest buffer that is kept when it is empty, in bytes.
+/// An empty batch frees its buffers if their capacity exceeds this size.
 const KEPT_BYTES_MAX: usize = 256 << 10;
 
-/// Items in order. The bytes of those that have some follow each other in `bytes`.
+/// A sequence of messages, whose payloads are concatenated in `bytes`.
 pub struct Mail<T> {
     pub items: Vec<T>,
     pub bytes: Vec<u8>,
@@ -24,12 +25,12 @@ impl<T> Default for Mail<T> {
 }
 
 impl<T> Mail<T> {
-    /// The memory that its content takes, in bytes.
+    /// Returns the size of the messages and their payloads in bytes.
     pub fn size(&self) -> usize {
         size_of_val(&self.items[..]) + self.bytes.len()
     }
 
-    /// Empties it, and frees a buffer that has become large.
+    /// Empties the batch, and frees its buffers if they have grown large.
     pub fn clear(&mut self) {
         self.items.clear();
         self.bytes.clear();
@@ -39,10 +40,10 @@ impl<T> Mail<T> {
     }
 }
 
-/// Mail that was posted and not taken yet.
+/// The messages that have been posted but not yet received.
 pub struct Mailbox<T> {
     batch: Mutex<Mail<T>>,
-    /// The size of `mail`, which can be read without the lock.
+    /// The size of `batch`, which can be read without taking the lock.
     size: AtomicUsize,
 }
 
@@ -53,13 +54,13 @@ impl<T> Default for Mailbox<T> {
 }
 
 impl<T> Mailbox<T> {
-    /// Returns the size of the waiting mail in bytes; 0 when the mailbox is empty.
+    /// Returns the size of the pending messages in bytes, or 0 if the mailbox is empty.
     #[inline]
     pub fn size(&self) -> usize {
         self.size.load(SeqCst)
     }
 
-    /// Appends `mail`, which is empty afterwards.
+    /// Moves the messages from `batch` to the end of the mailbox.
     pub fn post(&self, batch: &mut Mail<T>) {
         let mut waiting = self.lock();
         if waiting.items.is_empty() {
@@ -73,7 +74,7 @@ impl<T> Mailbox<T> {
         batch.clear();
     }
 
-    /// Moves all waiting mail into `empty`.
+    /// Moves all pending messages into `empty`.
     pub fn take(&self, empty: &mut Mail<T>) {
         debug_assert!(empty.items.is_empty() && empty.bytes.is_empty());
         if self.size() > 0 {
@@ -88,18 +89,18 @@ impl<T> Mailbox<T> {
     }
 }
 
-/// Wakes a thread from its poll, if it sleeps there.
+/// Wakes a thread only if it is blocked in its poll.
 ///
-/// The sleeper calls [`Bell::set_asleep`] and then looks for work; the other side provides work and
-/// then calls [`Bell::ring`]. All these accesses are sequentially consistent, so at least one of
-/// the two sees what the other has done.
+/// The receiver calls [`PollWakeup::set_asleep`] and then checks for work. The sender provides work
+/// and then calls [`PollWakeup::notify`]. All of these accesses are sequentially consistent, so at
+/// least one thread sees the other's update and no wakeup is lost.
 pub struct Bell {
     is_asleep: AtomicBool,
     wake: Wake,
 }
 
 impl Bell {
-    /// A bell for the thread whose poll `wake` ends.
+    /// Creates a wakeup that calls `wake` to interrupt the thread's poll.
     pub fn new(wake: Wake) -> Bell {
         Bell { is_asleep: AtomicBool::new(false), wake }
     }
@@ -110,7 +111,7 @@ impl Bell {
         self.is_asleep.store(is_asleep, SeqCst);
     }
 
-    /// Wakes the thread, once for each sleep.
+    /// Wakes the thread if it is asleep and has not already been notified.
     pub fn ring(&self) {
         if self.is_asleep.swap(false, SeqCst) {
             (self.wake)();

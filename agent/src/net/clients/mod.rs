@@ -1,8 +1,8 @@
-//! The table of client connections, with the queues of those to be read and those to be flushed.
+//! Manages the table of client connections, and schedules them for reading and flushing.
 //!
-//! A client's number is its slot. A slot whose connection has ended is used again only after
-//! [`Clients::release`], so that the core never confuses two clients. The queues outlast that, so
-//! they name a connection by its slot and its generation.
+//! A client is identified by its slot in the table. The slot of a closed connection is reused only
+//! after [`Clients::release`], so the core never confuses two clients. Queue entries can outlive a
+//! connection, so they contain its generation as well as its slot.
 
 pub mod client_port;
 pub mod batch;
@@ -44,66 +44,67 @@ pub use counters::Counters;
 pub use handshake::{Handshakes, Opened};
 pub use threads::Threads;
 
-/// Bytes queued for all clients above which each one must stay below the soft limit.
+/// The limit on the total output of all clients. While it is exceeded, clients above the soft limit
+/// are disconnected.
 pub const OUTPUT_TOTAL_BYTES: usize = 1 << 30;
-/// Bytes of unfinished frames of all clients; the one that needs more is closed.
+/// The limit on the total size of incomplete frames. A client that exceeds it is disconnected.
 pub const INPUT_TOTAL_BYTES: usize = 256 << 20;
-/// Requests of one client that are handled in one turn.
+/// The maximum number of requests from one client that are handled in one turn.
 pub const REQUESTS_PER_TURN_MAX: usize = 1024;
-/// Clients that are read before the first of them is served.
+/// The maximum number of clients that are read before their requests are handled.
 pub const BATCHES_MAX: usize = 16;
-/// Size of each of the buffers that all connections read into.
+/// The size of each shared read buffer.
 const SHARED_BYTES: usize = 64 << 10;
 
-/// All clients.
+/// The table of all client connections.
 #[derive(Debug)]
 pub struct Clients {
     limits: ClientLimits,
     output_total_max: usize,
     input_total_max: usize,
-    /// Slots at most, from the limit of open files.
+    /// The number of connections that the open file limit allows.
     descriptors_max: usize,
-    /// Boxed, so that the table grows without a long copy and a free slot costs 8 bytes.
+    /// The connections are boxed so that growing the table is cheap and a free slot takes 8 bytes.
     slots: Vec<Option<Box<Conn>>>,
     free: Vec<u32>,
     live: usize,
     generation: u32,
     per_ip: HashMap<IpAddr, u32>,
     ready: VecDeque<ClientId>,
-    /// Clients that have hung up, and wait to be moved to `ready`.
+    /// Clients that have hung up and are waiting to be moved to `ready`.
     parting: VecDeque<ClientId>,
-    /// Clients that wait for a reply which is queued.
+    /// Clients that are waiting for a queued reply. They are flushed first.
     dirty: Vec<ClientId>,
-    /// Other clients with queued output, and those that are to be closed.
+    /// The low-priority flush queue, for clients that have other output or are being closed.
     later: VecDeque<ClientId>,
     held: held::Held,
     budget: budget::OutputBudget,
-    /// With the address, if the connection has ended before the core closed it.
+    /// Closed connections that have not been reported to the core. An entry includes the client's
+    /// address if the connection ended before the core closed it.
     gone: Vec<(u32, Option<SocketAddr>)>,
-    /// Deadlines for the handshake or the last flush: time, slot, generation. Sorted, because all
-    /// timeouts are equal.
+    /// The deadlines for handshakes and final flushes, as `(time, slot, generation)`. The queue is
+    /// sorted because all entries use the same timeout.
     deadlines: VecDeque<(i64, u32, u32)>,
-    /// As many as batches at once; the one used last comes first.
+    /// A stack of read buffers, one for each batch that can exist at the same time.
     shared: Vec<Vec<u8>>,
     spares: Spares,
     input_bytes: usize,
-    /// Bytes in the connections' queues. The threads count their own.
+    /// The total size of the connections' output queues, excluding output on network threads.
     output_bytes: usize,
     large_bytes: usize,
-    /// TLS handshakes; `None` when no port accepts TLS.
+    /// The TLS handshake state, or `None` if no port accepts TLS.
     tls: Option<Box<Handshakes>>,
-    /// Why clients were refused.
     pub refusals: Refusals,
-    /// The network threads; `None` when the loop drives all sockets.
+    /// The network threads, or `None` if the event loop performs all socket I/O.
     pub threads: Option<Box<Threads>>,
-    /// Metrics for operators.
     pub counters: Counters,
-    /// Probability with which the throttle drops handshakes, from 0 to 1, for operators.
+    /// The connection throttle's current drop probability, from 0 to 1, for use in metrics.
     pub drop_probability: f64,
 }
 
 impl Clients {
-    /// No clients yet. `descriptors_max`: connections that the limit of open files allows.
+    /// Creates an empty table. `descriptors_max` is the number of connections that the open file
+    /// limit allows.
     pub fn new(limits: ClientLimits, descriptors_max: usize) -> Clients {
         Clients {
             limits,
@@ -123,7 +124,8 @@ impl Clients {
             budget: budget::OutputBudget::default(),
             gone: Vec::new(),
             deadlines: VecDeque::new(),
-            // The kernel provides the pages at first use, so an idle server pays for none.
+            // The kernel allocates pages on first use, so these buffers cost an idle server no
+            // memory.
             shared: (0..BATCHES_MAX).map(|_| vec![0; SHARED_BYTES]).collect(),
             spares: Spares::default(),
             input_bytes: 0,
@@ -137,33 +139,32 @@ impl Clients {
         }
     }
 
-    /// Bounds what is queued for all clients, and unfinished frames of all, in bytes.
+    /// Sets the limits on the total queued output and the total incomplete input of all clients.
     pub fn bound(&mut self, output_bytes: usize, input_bytes: usize) {
         self.output_total_max = output_bytes;
         self.input_total_max = input_bytes;
     }
 
-    /// The current limits; some may be changed while clients are connected.
+    /// Returns the limits for modification. Some of them may change while clients are connected.
     pub fn limits_mut(&mut self) -> &mut ClientLimits {
         &mut self.limits
     }
 
-    /// The current limits.
     pub fn limits(&self) -> &ClientLimits {
         &self.limits
     }
 
-    /// Connections that are open.
+    /// Returns the number of open connections.
     pub fn count(&self) -> usize {
         self.live
     }
 
-    /// The number of slots, used and free.
+    /// Returns the number of slots, including free ones.
     pub fn slots(&self) -> u32 {
         self.slots.len() as u32
     }
 
-    /// A connection, if it is open.
+    /// Returns the connection in `slot`, if it is open.
     pub fn get(&self, slot: u32) -> Option<&Conn> {
         self.slots.get(slot as usize)?.as_deref()
     }
@@ -172,14 +173,16 @@ impl Clients {
         self.slots.get_mut(slot as usize)?.as_deref_mut()
     }
 
-    /// All open connections with their slots.
+    /// Iterates over the open connections and their slots.
     pub fn iter(&self) -> impl Iterator<Item = (u32, &Conn)> {
         let slots = self.slots.iter().enumerate();
         slots.filter_map(|(slot, conn)| Some((slot as u32, conn.as_deref()?)))
     }
 
-    /// Adds an accepted connection, or refuses it with a reset. Returns its slot on a plain port;
-    /// on a port with TLS [`Clients::next_opened`] returns it later.
+    /// Adds an accepted connection to the table, or resets it if it exceeds a limit.
+    ///
+    /// Returns the slot if the client connected to a plaintext port. On a port that accepts TLS,
+    /// [`Clients::next_opened`] returns the slot after the handshake.
     pub fn admit(
         &mut self,
         (mut socket, peer, kind): Arrival,
@@ -241,7 +244,7 @@ impl Clients {
         (kind == PortKind::Plain).then_some(slot)
     }
 
-    /// Handles an event of the poll.
+    /// Handles a readiness event for a client's socket.
     pub fn on_event(&mut self, slot: u32, event: &Event) {
         let Some(conn) = self.get_mut(slot) else { return };
         if conn.io.on_event(event) {
@@ -279,12 +282,13 @@ impl Clients {
         }
     }
 
-    /// How many clients wait to be served. Those that have hung up count as one.
+    /// Returns the number of clients waiting to be served. All clients that have hung up count as
+    /// one.
     pub fn ready_count(&self) -> usize {
         self.ready.len() + usize::from(!self.parting.is_empty())
     }
 
-    /// The client whose turn it is.
+    /// Takes the next client to serve from the ready queue.
     pub fn pop_ready(&mut self) -> Option<u32> {
         loop {
             let client = self.ready.pop_front()?;
@@ -298,18 +302,20 @@ impl Clients {
         }
     }
 
-    /// Reads once from a client. `None`: it is gone or may not be served.
+    /// Performs one read from a client. Returns `None` if it is disconnected, paused or has no
+    /// input.
     pub fn receive(&mut self, slot: u32) -> Option<Batch> {
         let conn = self.slots.get_mut(slot as usize)?.as_mut()?;
         if !conn.has_work() {
             return None;
         }
 
-        // Serve the backlog before reading more, or it would grow with every turn.
+        // Handle the backlog before reading more, or it could grow with every turn.
         let has_backlog = conn.backlog;
         let own = has_backlog || conn.partial.len() >= READ_DIRECT_BYTES;
         let (mut bytes, start) = if own {
-            // Grow by the bytes received at most, never by an announced length.
+            // At most double the buffer, so that a false frame length cannot cause a large
+            // allocation.
             let start = conn.partial.len();
             let mut bytes = std::mem::take(&mut conn.partial);
             if !has_backlog {
@@ -347,7 +353,7 @@ impl Clients {
         Some(Batch { bytes, at: 0, end, own, framing, frames: 0, missing: 0, ended, is_handed_off })
     }
 
-    /// Takes a batch back: what was not used is kept for the next time.
+    /// Finishes a batch, and stores its unprocessed bytes in the connection for the next turn.
     pub fn finish(&mut self, slot: u32, mut batch: Batch) {
         let unprocessed = batch.end - batch.at;
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else {
@@ -405,7 +411,8 @@ impl Clients {
         }
     }
 
-    /// Whether a whole frame fits the limit of large requests, if there is one.
+    /// Returns whether a complete frame fits within the limit on large requests, and records a
+    /// refusal if it does not.
     #[inline]
     pub fn admits_large(&mut self, slot: u32, length: usize) -> bool {
         let Some(threshold) = self.limits.large_request_bytes else { return true };
@@ -427,7 +434,7 @@ impl Clients {
         self.note_refusal(slot, Cause::TooLarge, reason);
     }
 
-    /// Counts and logs that a client is refused. It does not close the connection.
+    /// Counts and logs the refusal of a client, without closing its connection.
     pub fn note_refusal(&mut self, slot: u32, cause: Cause, reason: impl std::fmt::Display) {
         if let Some(peer) = self.get(slot).map(|conn| conn.peer) {
             self.refusals.add(peer, cause, reason);
@@ -442,7 +449,8 @@ impl Clients {
         }
     }
 
-    /// Whether the unfinished frame of a client fits the limits of all clients together.
+    /// Reserves memory for a client's incomplete frame. Returns `false` if that would exceed a
+    /// limit that all clients share.
     fn input_is_affordable(&mut self, slot: u32) -> bool {
         if self.input_bytes > self.input_total_max {
             return false;
@@ -466,7 +474,7 @@ impl Clients {
         true
     }
 
-    /// Counts a four-letter word of a client, which is not read any more.
+    /// Counts a four-letter word, and stops reading from the client that sent it.
     pub fn count_word(&mut self, slot: u32) {
         self.counters.packets_received += 1;
         self.counters.words_answered += 1;
@@ -483,7 +491,7 @@ impl Clients {
         }
     }
 
-    /// Resets the counters that Apache's server shows as gauges.
+    /// Resets the counters that ZooKeeper exposes as gauges.
     pub fn reset_counters(&mut self) {
         self.counters.packets_received = 0;
         self.counters.words_answered = 0;
@@ -503,25 +511,25 @@ impl Clients {
         }
     }
 
-    /// Whether a client's requests may be handled now.
+    /// Returns whether a client's requests may be handled now.
     #[inline]
     pub fn is_served(&self, slot: u32) -> bool {
         !self.is_budget_exhausted() && self.get(slot).is_some_and(Conn::is_served)
     }
 
-    /// Frees the memory that the tables needed for clients that have left.
+    /// Frees the spare capacity left behind by clients that have disconnected.
     pub fn shrink(&mut self) {
         self.per_ip.shrink_to_fit();
         self.deadlines.shrink_to_fit();
         self.spares = Spares::default();
     }
 
-    /// Whether something is still to be sent.
+    /// Returns whether any client has unsent output.
     pub fn has_output(&self) -> bool {
         self.buffered_bytes().1 > 0
     }
 
-    /// Bytes of unfinished input and of unsent output of all clients.
+    /// Returns the total size of unprocessed input and the total size of unsent output.
     pub fn buffered_bytes(&self) -> (usize, usize) {
         let handed_off = self.threads.as_deref().map_or(0, Threads::count_unsent);
         (self.input_bytes, self.output_bytes + handed_off)
@@ -533,7 +541,7 @@ mod tests {
     use super::*;
     use crate::settings::{Source, load};
 
-    /// Goal: what was queued for a client does not count for the next one of its slot.
+    /// Goal: a queue entry for a closed connection does not affect the next client in its slot.
     #[test]
     fn a_client_in_a_used_slot_has_one_turn() {
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];

@@ -1,7 +1,9 @@
-//! `ssl.clientHostnameVerification`: whether a client connects from a host that its certificate names.
+//! Implements `ssl.clientHostnameVerification`, which requires a client to connect from a host
+//! named in its certificate.
 //!
-//! An address in the certificate decides at once. Names are looked up forward, on threads of their own, so that a slow
-//! name server delays no other handshake. No name is looked up by address: the owner of the address chooses that answer.
+//! A matching IP address in the certificate is accepted immediately. Host names are resolved on
+//! separate threads, so that a slow name server does not delay other handshakes. Reverse lookups
+//! are never used, because the owner of an address controls their result.
 
 use std::net::IpAddr;
 
@@ -12,12 +14,12 @@ use crate::settings::hosts;
 use crate::worker::{Pool, Wake};
 
 const THREADS: usize = 4;
-/// Names of one certificate that are looked up. Further ones do not count.
+/// The maximum number of names resolved for one certificate. Additional names are ignored.
 const NAMES_MAX: usize = 8;
-/// Clients that wait for the name server. Further ones are refused.
+/// The maximum number of clients waiting for DNS lookups. Additional clients are refused.
 const WAITING_MAX: usize = 1024;
 
-/// The result of a look-up for the client of a slot.
+/// The result of verifying one client's host name.
 #[derive(Debug)]
 pub(super) struct Verdict {
     pub slot: u32,
@@ -25,7 +27,7 @@ pub(super) struct Verdict {
     pub result: Result<(), String>,
 }
 
-/// The check, and its threads.
+/// Verifies clients' host names on a thread pool.
 #[derive(Debug)]
 pub(super) struct Origins {
     pub is_enabled: bool,
@@ -37,10 +39,11 @@ impl Origins {
         Origins { is_enabled, helpers: Pool::new("client-names", THREADS, wake) }
     }
 
-    /// True when the client may come in now; false when [`Origins::next_verdict`] will decide.
+    /// Starts verifying a client. Returns `true` if it can be admitted immediately, or `false` if
+    /// [`HostnameVerifier::next_verdict`] will return the result later.
     ///
     /// # Errors
-    /// Why it is refused.
+    /// Returns the reason for refusing the client.
     pub fn check(&mut self, slot: u32, conn: &Conn) -> Result<bool, String> {
         if !self.is_enabled {
             return Ok(true);

@@ -1,4 +1,5 @@
-//! What is sent to clients: at once, or queued and flushed at the end of the turn.
+//! Sends output to clients, either immediately or through queues that are flushed at the end of the
+//! turn.
 
 use zk_core::refusal::Cause;
 
@@ -9,12 +10,12 @@ use crate::net::clients::io_thread::Order;
 use crate::net::clients::pause::PauseReason;
 use crate::net::clients::queue::Sent;
 
-/// Clients that are flushed or closed in one turn although they wait for no reply. An event for
-/// 50,000 watchers takes many turns, in which other clients are served.
+/// The maximum number of low-priority connections flushed or closed in one turn. This spreads an
+/// event for 50,000 watchers over many turns, so that other clients are still served.
 const DEFERRED_PER_TURN_MAX: usize = 128;
 
 impl Clients {
-    /// Queues a client to be flushed, unless its socket is full.
+    /// Schedules a client to be flushed, unless its socket's send buffer is full.
     pub(super) fn make_dirty(&mut self, slot: u32) {
         let Some(conn) = self.get_mut(slot) else { return };
         let client = (slot, conn.generation);
@@ -27,7 +28,8 @@ impl Clients {
         }
     }
 
-    /// Sends bytes to a client that gets nothing else in this turn, without a copy if possible.
+    /// Sends bytes immediately and without copying them, if possible. Use this when the client will
+    /// receive nothing else in this turn.
     #[inline]
     pub fn send_now(&mut self, slot: u32, bytes: &[u8]) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
@@ -57,7 +59,7 @@ impl Clients {
         self.charge_output(slot, bytes.len());
     }
 
-    /// Queues bytes for a client; they leave at [`Clients::flush_dirty`].
+    /// Queues bytes for a client, to be sent by [`Clients::flush_dirty`].
     pub fn send(&mut self, slot: u32, bytes: &[u8]) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         if conn.pause.is_closing() {
@@ -87,20 +89,21 @@ impl Clients {
         self.charge_output(slot, bytes.len());
     }
 
-    /// The memory that building the answer to a four-letter word may take, in bytes.
+    /// Returns how much memory may be used to build the response to a four-letter word.
     ///
-    /// It shrinks while clients leave output unread, so that large answers cannot accumulate.
+    /// The allowance shrinks as unread output grows, so that large responses cannot accumulate.
     pub fn word_bytes_max(&self) -> usize {
         let (_, unsent_bytes) = self.buffered_bytes();
         (self.output_total_max.saturating_sub(unsent_bytes) / 2).max(OUTPUT_SOFT_BYTES)
     }
 
-    /// The number of clients that wait to be flushed.
+    /// Returns the number of clients waiting to be flushed.
     pub fn dirty_count(&self) -> usize {
         self.dirty.len() + self.later.len()
     }
 
-    /// Sends the queued replies, then the output of some other clients, one call per client.
+    /// Flushes every client that is waiting for a reply, and then a limited number of other
+    /// clients.
     pub fn flush_dirty(&mut self) {
         let mut dirty = std::mem::take(&mut self.dirty);
         for &client in &dirty {
@@ -110,7 +113,7 @@ impl Clients {
             }
         }
         dirty.clear();
-        // A flush makes no connection dirty.
+        // Flushing never schedules another flush.
         debug_assert!(self.dirty.is_empty());
         self.dirty = dirty;
 
@@ -127,7 +130,7 @@ impl Clients {
         }
     }
 
-    /// Flushes all clients that wait for it.
+    /// Flushes all scheduled clients, regardless of the limit per turn.
     pub fn flush_all(&mut self) {
         while self.dirty_count() > 0 {
             self.flush_dirty();

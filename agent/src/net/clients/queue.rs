@@ -1,15 +1,15 @@
-//! Output for a client that the kernel has not taken yet, and empty buffers for it.
+//! Provides a client's output queue and a pool of reusable buffers.
 
 use std::io::{self, ErrorKind, Write};
 
 use crate::net::stream::{Readiness, Stream};
 
-/// Empty buffers that are kept for reuse: their number, the size of one and the size of all.
+/// The pool's limits on the number of buffers, the size of each buffer and their total size.
 const BUFFERS_MAX: usize = 1024;
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 const POOL_BYTES_MAX: usize = 4 << 20;
 
-/// Output that the kernel didn't take yet: whole frames, of which the first may be begun.
+/// The frames waiting to be written to a socket. The first one may have been partially written.
 #[derive(Debug, Default)]
 pub struct Queue {
     bytes: Vec<u8>,
@@ -19,33 +19,31 @@ pub struct Queue {
 /// The result of an attempt to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
-    /// Everything is with the kernel.
+    /// All output has been written to the socket.
     All,
-    /// The kernel's buffer is full; a writable event will follow.
+    /// The send buffer is full. A writable event will follow.
     Blocked,
     /// The connection is broken.
     Broken,
 }
 
 impl Queue {
-    /// Bytes to be sent.
+    /// Returns the number of unsent bytes.
     pub fn len(&self) -> usize {
         self.bytes.len() - self.start
     }
 
-    /// Whether nothing is to be sent.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The bytes to be sent.
+    /// Returns the unsent bytes.
     pub fn rest(&self) -> &[u8] {
         &self.bytes[self.start..]
     }
 
-    /// Adds bytes at the end.
     pub fn push(&mut self, bytes: &[u8]) {
-        // Each byte is moved once at most, because half of the buffer is free then.
+        // Compact only after half of the buffer has been sent, which amortizes the cost of copying.
         if self.start > self.bytes.len() / 2 {
             self.bytes.drain(..self.start);
             self.start = 0;
@@ -53,7 +51,7 @@ impl Queue {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Takes one of the spare buffers, if the queue has none.
+    /// Takes a buffer from the pool if the queue does not have one.
     pub fn borrow_buffer(&mut self, pool: &mut Spares) {
         if self.bytes.capacity() == 0 {
             self.bytes = pool.take();
@@ -65,7 +63,8 @@ impl Queue {
         std::mem::take(self).bytes
     }
 
-    /// Sends `bytes` at once; what the kernel doesn't take is queued. Only when nothing is queued.
+    /// Writes `bytes` immediately and queues whatever the socket cannot accept. The queue must be
+    /// empty.
     #[inline]
     pub fn send_now(&mut self, bytes: &[u8], stream: &mut Stream, io: &mut Readiness) -> Sent {
         debug_assert!(self.is_empty());
@@ -77,13 +76,13 @@ impl Queue {
         sent
     }
 
-    /// Sends what is queued.
+    /// Writes as much queued output as the socket accepts.
     pub fn flush(&mut self, stream: &mut Stream, io: &mut Readiness) -> Sent {
         write(&self.bytes, &mut self.start, stream, io)
     }
 }
 
-/// Writes `bytes` from `start` on, then what TLS has buffered. Advances `start`.
+/// Writes `bytes[*start..]` and then flushes the TLS layer. Advances `start` by the amount written.
 #[inline]
 fn write(bytes: &[u8], start: &mut usize, stream: &mut Stream, io: &mut Readiness) -> Sent {
     let mut write_all = || -> io::Result<()> {
@@ -102,16 +101,17 @@ fn write(bytes: &[u8], start: &mut usize, stream: &mut Stream, io: &mut Readines
     }
 }
 
-/// Empty buffers, so that a busy connection needs no allocation and an idle one keeps no buffer.
+/// A pool of empty buffers, which lets busy connections avoid allocations without idle connections
+/// having to keep a buffer.
 #[derive(Debug, Default)]
 pub struct Spares {
     buffers: Vec<Vec<u8>>,
-    /// The sum of their capacities.
+    /// The total capacity of the buffers.
     bytes: usize,
 }
 
 impl Spares {
-    /// An empty buffer.
+    /// Returns an empty buffer, from the pool if possible.
     #[inline]
     pub fn take(&mut self) -> Vec<u8> {
         let buffer = self.buffers.pop().unwrap_or_default();
@@ -119,7 +119,7 @@ impl Spares {
         buffer
     }
 
-    /// Keeps a buffer, or frees it at the bounds.
+    /// Returns a buffer to the pool, or frees it if that would exceed a limit.
     #[inline]
     pub fn keep(&mut self, mut buffer: Vec<u8>) {
         let bytes = buffer.capacity();

@@ -1,4 +1,4 @@
-//! Counts each refusal of a client, and logs it once a minute for each address and reason.
+//! Counts refused clients, and logs each combination of address and reason once a minute.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,7 +11,7 @@ use crate::log_events::OUTPUT_OVERFLOW;
 use crate::net::log_limit::LogLimit;
 use crate::sys::clock;
 
-/// The refusals since the start.
+/// The number of refusals since startup, and the rate limit for logging them.
 #[derive(Debug)]
 pub struct Refusals {
     counts: BTreeMap<Cause, u64>,
@@ -28,14 +28,14 @@ impl Default for Refusals {
 }
 
 impl Refusals {
-    /// Notes one. `reason` may hold the client's text.
+    /// Counts and logs a refusal. `reason` may contain text supplied by the client.
     #[cold]
     pub fn add(&mut self, peer: SocketAddr, cause: Cause, reason: impl Display) {
         *self.counts.entry(cause).or_default() += 1;
         let reason = reason.to_string();
         let key = rate_limit_key(cause, &reason);
         let level = match self.log_limit.level(peer.ip(), &key, clock::now().mono_ms) {
-            // Every election and every start refuses some clients so.
+            // These refusals are expected during every election and at startup.
             Level::Warn if matches!(cause, Cause::Ahead | Cause::Unavailable) => Level::Info,
             level => level,
         };
@@ -48,19 +48,20 @@ impl Refusals {
         log::log!(level, "{event} peer={peer} reason=\"{reason}\"");
     }
 
-    /// The number of each cause, by its name.
+    /// Returns the name and the count of each cause.
     pub fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         self.counts.iter().map(|(cause, count)| (cause.name(), *count))
     }
 }
 
-/// Our own words in a reason. A client must not get more lines by changing its name or its numbers.
+/// Returns the fixed part of a reason, so that a client cannot bypass the log rate limit by varying
+/// the names or numbers in it.
 fn rate_limit_key(cause: Cause, reason: &str) -> String {
     let starts_client_text = |character: char| {
         character == '"' || character.is_ascii_digit() || (character == ':' && cause == Cause::Sasl)
     };
     let prefix = reason.split(starts_client_text).next().unwrap_or("");
-    // A refusal of a certificate has its cause after the subjects.
+    // In a certificate error, the cause follows the quoted subjects.
     let suffix = match reason.rsplit_once('"') {
         Some((_, after_quote)) if cause != Cause::Sasl => after_quote,
         _ => "",

@@ -1,4 +1,5 @@
-//! Takes connections out of the table at a restart, and puts them into that of the next process.
+//! Removes connections from the client table before a restart, and restores them in the new
+//! process.
 
 use std::os::fd::OwnedFd;
 
@@ -7,12 +8,13 @@ use super::client_port::Framing;
 use super::conn::{Conn, OUTPUT_SOFT_BYTES, Place};
 
 impl Clients {
-    /// Whether any client is connected without TLS.
+    /// Returns whether any external client is connected without TLS.
     pub fn has_plain_clients(&self) -> bool {
         self.iter().any(|(_, conn)| conn.place.tls().is_none() && !conn.is_internal)
     }
 
-    /// Why the shell's side of a connection cannot be given to another process.
+    /// Returns the reason why a connection's socket cannot be handed over to another process, if
+    /// any.
     pub fn obstacle(&self, slot: u32) -> Option<&'static str> {
         let conn = self.get(slot)?;
         if conn.place.tls().is_some() {
@@ -31,14 +33,18 @@ impl Clients {
         }
     }
 
-    /// Takes a connection without an [obstacle](Clients::obstacle) out. The table is of no further use.
+    /// Removes a connection, and returns its socket, unprocessed input and unsent output.
+    ///
+    /// Check [`Clients::handover_obstacle`] first. The table's totals are not updated, so it must
+    /// not serve clients afterward.
     pub fn take_out(&mut self, slot: u32) -> Option<(OwnedFd, Vec<u8>, Vec<u8>)> {
         let Conn { place, partial, queue, .. } = *self.slots.get_mut(slot as usize)?.take()?;
         let Place::Loop(stream) = place else { return None };
         Some((stream.into_socket().into(), partial, queue.rest().to_vec()))
     }
 
-    /// Makes a connection that was just admitted go on where the last process has left it.
+    /// Restores the state that a newly admitted connection had in the previous process. `counts`
+    /// contains the time at which it was accepted and the number of frames received.
     pub fn continue_at(&mut self, slot: u32, input: Vec<u8>, output: &[u8], counts: (i64, u64)) {
         self.input_bytes += input.len();
         let conn = self.get_mut(slot).expect("it was admitted just now");

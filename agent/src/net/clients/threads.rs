@@ -1,7 +1,9 @@
-//! The loop's side of the network threads: which sockets are handed off, and the mail in both directions.
+//! Hands sockets off from the event loop to network threads, and exchanges messages with those
+//! threads.
 //!
-//! A socket is handed off after its first frame, and stays with its thread until it is closed. The slot
-//! chooses the thread, so the orders for an old and a new client of one slot keep their order.
+//! A socket can be handed off after its first frame, and then stays with its thread until it is
+//! closed. The slot determines the thread, so commands for successive clients in the same slot stay
+//! in order.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -20,47 +22,50 @@ use crate::net::clients::pause::PauseReason;
 use crate::settings::IoThreads;
 use crate::worker::Wake;
 
-/// With `ioThreads=auto`, sockets are handed off only in turns that have this many clients to serve. A
-/// hand-over adds two wake-ups to a request, and pays only where clients wait for each other.
+/// With `ioThreads=auto`, sockets are handed off only when at least this many clients are ready. A
+/// network thread adds two wakeups to each request, which is worthwhile only under load.
 const WAITING_MIN: usize = 8;
-/// How long ticks wait after a stall for the threads to read their sockets, in ms.
+/// The maximum time that ticks are delayed after a stall, so that the threads can read their
+/// sockets.
 const CATCH_UP_MS_MAX: i64 = 250;
 
-/// The network threads.
+/// The event loop's interface to all network threads.
 pub struct Threads {
     threads: Vec<Thread>,
-    /// Wakes the loop.
+    /// Wakes the event loop.
     wakeup: Arc<Bell>,
-    /// The loop's poll.
+    /// The registry of the event loop's poll.
     registry: Registry,
-    /// Empty between turns; its memory is kept.
+    /// A reusable buffer for reports, which is empty between turns.
     reports: Mail<Report>,
     is_auto: bool,
-    /// Whether the sockets of the clients that are served in this turn are handed off.
+    /// Whether to hand off the sockets of the clients served in this turn.
     hands_off: bool,
-    /// Clients that were waiting when reports were last taken, and have not had their turn yet.
+    /// The number of clients that were ready when reports were last taken and have not been served
+    /// yet.
     pub(super) unserved: usize,
-    /// The threads' output at the last look, and what they were given since, in bytes.
+    /// The threads' unsent output when it was last measured, plus all output passed to them since.
     unsent_bytes: usize,
-    /// Until when ticks wait for threads that catch up, `Now::mono_ms`.
+    /// The monotonic time at which ticks stop waiting for the threads to catch up.
     catch_up_by_ms: i64,
 }
 
 struct Thread {
     channels: Arc<Post>,
-    /// The orders of this turn.
+    /// The commands collected during this turn.
     commands: Mail<Order>,
     is_catching_up: bool,
     handle: Option<JoinHandle<Returned>>,
 }
 
 impl Threads {
-    /// Descriptors that the threads of this setting need.
+    /// Returns the number of file descriptors that the configured threads need.
     pub fn descriptors(setting: IoThreads) -> u64 {
         if setting.count() > 1 { 2 * setting.count() as u64 + 1 } else { 0 }
     }
 
-    /// Adds an order for the socket of a slot; `order` gets its seat.
+    /// Queues a command for the socket in `slot`, and returns the buffer for its payload. `command`
+    /// is called with the socket's seat.
     pub(super) fn order(&mut self, slot: u32, command: impl FnOnce(u32) -> Order) -> &mut Vec<u8> {
         let count = self.threads.len() as u32;
         let commands = &mut self.threads[(slot % count) as usize].commands;
@@ -68,7 +73,7 @@ impl Threads {
         &mut commands.bytes
     }
 
-    /// Has a thread send frames.
+    /// Queues frames for the socket's thread to send.
     #[inline]
     pub(super) fn send(&mut self, slot: u32, handed_off: &mut HandedOff, frames: &[u8]) {
         self.order(slot, |seat| Order::Send(seat, frames.len())).extend_from_slice(frames);
@@ -76,7 +81,8 @@ impl Threads {
         self.unsent_bytes += frames.len();
     }
 
-    /// Credits the bytes of a client that has no whole frame left, when there are enough of them.
+    /// Allows the thread to read more from a client once half of its window has been used. Call
+    /// this only when the client has no complete frames left.
     #[inline]
     pub(super) fn credit(&mut self, slot: u32, handed_off: &mut HandedOff) {
         if handed_off.uncredited >= WINDOW_BYTES / 2 {
@@ -85,7 +91,8 @@ impl Threads {
         }
     }
 
-    /// Moves a socket to its thread, if this turn hands off sockets and nothing waits to be sent.
+    /// Moves a socket to its thread if handoffs are enabled for this turn and it has no pending
+    /// output.
     #[inline]
     pub(super) fn hand_off(&mut self, slot: u32, conn: &mut Conn) {
         let Place::Loop(stream) = &mut conn.place else { return };
@@ -106,7 +113,7 @@ impl Threads {
         }
     }
 
-    /// Posts the orders of this turn.
+    /// Delivers the commands collected during this turn.
     pub(super) fn post(&mut self) {
         for Thread { channels, commands, .. } in &mut self.threads {
             if !commands.items.is_empty() {
@@ -117,13 +124,13 @@ impl Threads {
         }
     }
 
-    /// The bytes that the threads have yet to send, at most.
+    /// Returns a cheap upper bound on the threads' unsent output.
     #[inline]
     pub(super) fn unsent_bytes(&self) -> usize {
         self.unsent_bytes
     }
 
-    /// The same, exactly.
+    /// Returns the exact size of the threads' unsent output.
     pub(super) fn count_unsent(&self) -> usize {
         let unsent_bytes = |thread: &Thread| {
             thread.channels.unsent_bytes.load(SeqCst) + thread.commands.bytes.len()
@@ -131,8 +138,8 @@ impl Threads {
         self.threads.iter().map(unsent_bytes).sum()
     }
 
-    /// Prepares the loop's poll. False when the loop must not sleep: it has orders to post, or it
-    /// takes reports and some are waiting.
+    /// Marks the event loop as asleep, and returns whether its poll may block. It must not block if
+    /// there are commands to post, or if `takes_reports` is set and reports are pending.
     pub fn may_sleep(&self, takes_reports: bool) -> bool {
         self.wakeup.set_asleep(true);
         let has_work = |Thread { channels, commands, .. }: &Thread| {
@@ -141,12 +148,12 @@ impl Threads {
         !self.threads.iter().any(has_work)
     }
 
-    /// The loop's poll has returned.
+    /// Records that the event loop's poll has returned.
     pub fn on_woken(&self) {
         self.wakeup.set_asleep(false);
     }
 
-    /// The process has stalled: has each thread read its sockets, and report that.
+    /// Asks each thread to read all of its sockets and report back, after the process has stalled.
     pub fn catch_up(&mut self, now_ms: i64) {
         self.catch_up_by_ms = now_ms + CATCH_UP_MS_MAX;
         for thread in &mut self.threads {
@@ -155,19 +162,19 @@ impl Threads {
         }
     }
 
-    /// Whether requests that were sent during a stall may still be on their way to the loop.
+    /// Returns whether requests sent during a stall may not have reached the event loop yet.
     pub fn are_catching_up(&self, now_ms: i64) -> bool {
         now_ms < self.catch_up_by_ms && self.threads.iter().any(|thread| thread.is_catching_up)
     }
 
-    /// The server stops, and waits for the threads' output.
+    /// Tells the threads that the server is shutting down and waiting for their output to be sent.
     pub fn on_stopping(&mut self) {
         for thread in &mut self.threads {
             thread.commands.items.push(Order::Stopping);
         }
     }
 
-    /// Ends the threads, after they have carried out all earlier orders.
+    /// Stops the threads after they have executed all earlier commands, and returns their sockets.
     fn end(&mut self) -> Returned {
         for thread in &mut self.threads {
             thread.commands.items.push(Order::End);
@@ -199,10 +206,10 @@ impl fmt::Debug for Threads {
 }
 
 impl Clients {
-    /// Starts the network threads, if the setting asks for more than one.
+    /// Starts the network threads if `ioThreads` is greater than one.
     ///
     /// # Errors
-    /// When the system refuses a descriptor or a thread.
+    /// Fails if a file descriptor or a thread cannot be created.
     pub fn start_threads(&mut self, registry: &Registry, wake: &Wake) -> io::Result<()> {
         let setting = self.limits.io_threads;
         if setting.count() == 1 {
@@ -234,7 +241,7 @@ impl Clients {
         Ok(())
     }
 
-    /// Ends the threads, and takes back their sockets with all that they have read or not sent.
+    /// Stops the threads and takes back their sockets, including any buffered input and output.
     pub fn end_threads(&mut self) {
         let Some(threads) = &mut self.threads else { return };
         let sockets = threads.end();
@@ -250,8 +257,8 @@ impl Clients {
         }
     }
 
-    /// Takes what the threads have read and done, once the clients of their last reports have had
-    /// their turn. So input that the loop cannot use yet stays in the kernel.
+    /// Processes the threads' reports, but only after the clients from the previous reports have
+    /// been served. This leaves input in the kernel until the event loop can handle it.
     pub fn take_reports(&mut self) {
         let Some(threads) = self.threads.as_mut().filter(|threads| threads.unserved == 0) else {
             return;
@@ -281,7 +288,7 @@ impl Clients {
         }
     }
 
-    /// Handles a report of a thread, and takes its bytes from the front of `bytes`.
+    /// Handles one report, and consumes its payload from the start of `bytes`.
     #[inline]
     fn on_report(&mut self, thread: usize, report: Report, bytes: &mut &[u8]) {
         match report {
@@ -335,7 +342,7 @@ impl Clients {
     }
 }
 
-/// A connection, unless it has ended meanwhile.
+/// Returns the connection with the given slot and generation, or `None` if it has been closed.
 #[inline]
 pub(super) fn find(
     slots: &mut [Option<Box<Conn>>],

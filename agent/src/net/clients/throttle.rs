@@ -1,10 +1,11 @@
-//! The token bucket in front of handshakes (Apache's "BlueThrottle"). Off by default.
+//! Limits the rate of connect requests with a token bucket, like ZooKeeper's `BlueThrottle`.
 //!
-//! Pure: the time and the random number are parameters.
+//! The throttle is disabled by default. It is deterministic, because the caller supplies the time
+//! and the random numbers.
 
 use crate::settings::ThrottleSettings;
 
-/// A bucket of tokens and the probability that a handshake is dropped all the same.
+/// A token bucket that also drops requests at random under sustained load.
 #[derive(Debug)]
 pub struct Throttle {
     settings: ThrottleSettings,
@@ -15,14 +16,14 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// A full bucket.
+    /// Creates a throttle with a full bucket.
     pub fn new(settings: ThrottleSettings, now_ms: i64) -> Throttle {
         let tokens = settings.tokens;
         Throttle { settings, tokens, filled_ms: now_ms, drop_probability: 0.0, updated_ms: now_ms }
     }
 
-    /// Whether a handshake may proceed. `renewal`: it asks for an existing session. `chance`: a
-    /// random number from 0 to 1.
+    /// Returns whether a connect request may proceed. `renewal` is whether it resumes an existing
+    /// session, and `chance` is a random number from 0 to 1.
     pub fn admits(&mut self, renewal: bool, now_ms: i64, chance: f64) -> bool {
         let settings = &self.settings;
         if settings.tokens <= 0 {
@@ -49,7 +50,7 @@ impl Throttle {
         true
     }
 
-    /// The probability of a random drop, from 0 to 1.
+    /// Returns the probability of a random drop, from 0 to 1.
     pub fn drop_probability(&self) -> f64 {
         self.drop_probability
     }

@@ -1,9 +1,11 @@
-//! Authenticates a connection between servers by SASL, before the core receives its bytes.
+//! Authenticates peer connections with SASL before their data is passed to the core.
 //!
-//! Where SASL is optional, the first bytes decide: without a SASL packet the connection continues
-//! unauthenticated. A server may send nothing after its initial message, so the core gets that
-//! message at once, and its answer is held until the other side has begun SASL or has stayed quiet.
-//! The loop never blocks: helper threads read files and ask the KDC.
+//! If SASL is optional, a connection that does not start with a SASL packet continues without
+//! authentication. A peer might send nothing after its initial message, so the core receives that
+//! message immediately. The core's reply is buffered until the peer has either authenticated or
+//! stayed silent for a while.
+//!
+//! Worker threads read files and contact the KDC, so the event loop never blocks.
 
 use zk_core::{Members, PeerId, Port};
 
@@ -18,22 +20,23 @@ use crate::settings::quorum_sasl::Logins;
 use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
-/// How long a dialed server may be silent, in ms. An Apache server may be busy starting.
+/// The reply timeout on an outgoing connection. It allows for a ZooKeeper server that is still
+/// starting.
 const REPLY_TIMEOUT_MS: i64 = 10_000;
-/// How long a server that has connected may be silent, in ms.
+/// The idle timeout for an incoming connection during authentication.
 pub const SILENCE_MS: i64 = 5_000;
-/// The same after its initial message, where SASL is optional, in ms.
+/// How long to wait for a SASL packet after the peer's initial message, if SASL is optional.
 pub const QUIET_MS: i64 = 1_000;
-/// How long a helper may take for a step, in ms. A KDC may be down, so that another one is asked.
+/// The timeout for a step on a worker thread. It allows for failing over to another KDC.
 const WORKER_TIMEOUT_MS: i64 = 30_000;
-/// Helper threads for Kerberos. An ensemble has few connections.
+/// The number of Kerberos threads, which is small because an ensemble has few connections.
 const THREADS: usize = 2;
 
-/// The reason for refusing a server that does not begin an exchange.
+/// The reason for refusing a peer that does not start a SASL exchange.
 const NO_SASL: &str = "it connects without SASL; set quorum.auth.enableSasl=true and \
                        quorum.auth.learnerRequireSasl=true there";
 
-/// The SASL settings and helpers of all connections.
+/// The SASL settings and worker threads shared by all peer connections.
 #[derive(Debug)]
 pub(super) struct Authenticator {
     /// Whether this server authenticates to the servers that it dials.
@@ -45,7 +48,7 @@ pub(super) struct Authenticator {
 }
 
 impl Authenticator {
-    /// None where the settings have no SASL between servers.
+    /// Returns `None` if SASL between servers is disabled.
     pub fn new(sasl: Option<&QuorumSasl>, wake: &Wake) -> Option<Box<Authenticator>> {
         let sasl = sasl?;
         Some(Box::new(Authenticator {
@@ -59,23 +62,23 @@ impl Authenticator {
 }
 
 impl Authentication {
-    /// Whether the other side has not begun yet.
+    /// Returns whether the peer has yet to start the exchange.
     fn is_undecided(&self) -> bool {
         self.party.is_none() && !self.is_helped
     }
 }
 
-/// The classification of the input.
+/// The result of parsing a peer's input during authentication.
 enum Seen {
-    /// Incomplete.
+    /// More input is needed.
     Part,
     Packet(Packet),
-    /// No SASL.
+    /// The peer does not use SASL.
     Plain,
 }
 
 impl Peers {
-    /// Records the members of a configuration that is proposed or in force.
+    /// Records an active or proposed membership, so that its members can authenticate.
     pub fn know_members(&mut self, members: &Members, is_active: bool) {
         if let Some(sasl) = &mut self.sasl {
             if is_active {
@@ -86,8 +89,8 @@ impl Peers {
         }
     }
 
-    /// Takes users and passwords as they were read again, for exchanges that begin from now on. Returns what
-    /// has changed.
+    /// Applies reloaded users and passwords to future exchanges. Returns a description of the
+    /// change, if there is one.
     pub fn take_logins(&mut self, new: Option<QuorumSasl>) -> Option<String> {
         let sasl = self.sasl.as_mut()?;
         let new = new?.logins?;
@@ -100,13 +103,13 @@ impl Peers {
         Some("passwords between servers".to_owned())
     }
 
-    /// Whether one of the two servers has to authenticate on this connection.
+    /// Returns whether this connection needs a SASL phase.
     pub(super) fn needs_authentication(&self, peer: PeerId) -> bool {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get(&peer)) else { return false };
         link.accepted || sasl.dials
     }
 
-    /// Starts SASL on a connection that is established, with its TLS if it has any.
+    /// Starts SASL on an established connection, after the TLS handshake if there is one.
     pub(super) fn begin_authentication(
         &mut self,
         peer: PeerId,
@@ -125,7 +128,7 @@ impl Peers {
         match link.port {
             Port::Quorum => auth.opening = Some(Vec::new()),
             Port::Election => {
-                // The core sends the initial message.
+                // Report the connection now, because the core's initial message must be sent first.
                 link.is_known = true;
                 if let Some(certificate) = auth.certificate.take() {
                     self.events.push_back(PeerEvent::Certified(peer, certificate));
@@ -149,7 +152,7 @@ impl Peers {
         }
     }
 
-    /// Runs our side's first or next step; on a helper thread if it may be slow.
+    /// Runs this server's next step of the exchange, on a worker thread if the step may block.
     fn step(&mut self, peer: PeerId, mut party: Party, packet: Option<Packet>) {
         let (Some(sasl), Some(link)) = (&mut self.sasl, self.links.get_mut(&peer)) else {
             return;
@@ -176,7 +179,7 @@ impl Peers {
         }
     }
 
-    /// Continues the exchanges whose helper is done.
+    /// Continues the exchanges for which a worker has finished a step.
     pub(super) fn take_sasl_results(&mut self) {
         while let Some(result) = self.sasl.as_mut().and_then(|sasl| sasl.helpers.next_result()) {
             let (peer, party, action) = result;
@@ -208,19 +211,19 @@ impl Peers {
         }
     }
 
-    /// Sends the other side its last packet, and ends the connection.
+    /// Sends a final packet to the peer, unless `packet` is empty, and closes the connection.
     fn refuse(&mut self, peer: PeerId, packet: &[u8], reason: &str) {
         if !packet.is_empty()
             && let Some(link) = self.links.get_mut(&peer)
         {
             link.output.push(packet);
-            // The other side learns of it by the end of the connection, too.
+            // If this write fails, the peer still notices that the connection has closed.
             let _ = link.send(&self.registry, token_of(peer));
         }
         self.give_up(peer, reason);
     }
 
-    /// Sends the pending packet, once our initial message is available to precede it.
+    /// Sends the pending packet, unless it has to wait for this server's initial message.
     fn send_packet(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = link.auth.as_mut().filter(|auth| !auth.packet.is_empty()) else {
@@ -233,11 +236,12 @@ impl Peers {
             }
         }
         link.output.push(&std::mem::take(&mut auth.packet));
-        // A failure shows when the answer is read.
+        // A broken connection is detected when the reply is read.
         let _ = link.send(&self.registry, token_of(peer));
     }
 
-    /// Keeps what the core sends until the exchange is over. Its initial message goes before that.
+    /// Buffers the core's output until the exchange is complete. Only the initial message is sent
+    /// before the exchange.
     pub(super) fn hold(&mut self, peer: PeerId, mut bytes: &[u8]) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = link.auth.as_mut().filter(|auth| !auth.closes) else { return };
@@ -255,10 +259,10 @@ impl Peers {
         self.send_packet(peer);
     }
 
-    /// The socket has become readable or writable during the exchange.
+    /// Continues the exchange after the socket has become readable or writable.
     pub(super) fn go_on_authenticating(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        // A failure shows when it is read.
+        // A broken connection is detected by the read below.
         let _ = link.send(&self.registry, token_of(peer));
         loop {
             let authenticates = |link: &&mut Link| link.phase == Phase::Authenticating;
@@ -310,7 +314,8 @@ impl Peers {
         }
     }
 
-    /// Classifies the input. An error holds the last packet for the other side, and the reason.
+    /// Parses the buffered input. An error contains the final packet for the peer and the reason
+    /// for refusing it.
     fn look(&mut self, peer: PeerId) -> Result<Seen, (Vec<u8>, String)> {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else {
             return Ok(Seen::Part);
@@ -349,8 +354,8 @@ impl Peers {
         }
     }
 
-    /// Gives the core the initial message of a server that need not authenticate, and may send
-    /// nothing more.
+    /// Passes a peer's initial message to the core early. This is needed when SASL is optional,
+    /// because the peer might send nothing else.
     fn introduce(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = &mut link.auth else { return };
@@ -364,8 +369,8 @@ impl Peers {
         self.give_time(peer, QUIET_MS);
     }
 
-    /// The other side uses no SASL, which is optional. It is logged, because requiring SASL would
-    /// lock it out.
+    /// Accepts a peer without authentication. This is logged because requiring SASL would lock the
+    /// peer out.
     fn go_on_plain(&mut self, peer: PeerId) {
         if let Some(address) = self.links.get(&peer).and_then(|link| link.address)
             && self.lines.is_due(address.ip(), "without_sasl", clock::now().mono_ms)
@@ -377,7 +382,7 @@ impl Peers {
         self.end_authentication(peer);
     }
 
-    /// The exchange has succeeded, or was not needed: the core takes over.
+    /// Hands the connection to the core after authentication has succeeded or been skipped.
     fn end_authentication(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(auth) = link.auth.take() else { return };
@@ -401,7 +406,8 @@ impl Peers {
         }
     }
 
-    /// Defers a close until the exchange is over. False when the other side needs none of our output.
+    /// Defers closing a connection until the exchange is complete. Returns `false` if there is no
+    /// output that has to wait for the exchange.
     pub(super) fn close_after_authentication(&mut self, peer: PeerId) -> bool {
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.is_known) else {
             return false;
@@ -415,10 +421,10 @@ impl Peers {
         }
     }
 
-    /// The other side has ended the connection.
+    /// Handles a connection that the peer closed during authentication.
     fn on_end_while_authenticating(&mut self, peer: PeerId) {
         if self.is_plain_so_far(peer) {
-            // The end shows once more when it is read.
+            // The next read detects the end of the stream again.
             self.go_on_plain(peer);
             return;
         }
@@ -444,14 +450,14 @@ impl Peers {
         self.give_up(peer, &reason);
     }
 
-    /// Whether the core has the other side's initial message, and nothing came after it.
+    /// Returns whether the peer has sent only its initial message, which the core has received.
     fn is_plain_so_far(&self, peer: PeerId) -> bool {
         let link = self.links.get(&peer).filter(|link| link.accepted && link.is_known);
         let auth = link.and_then(|link| link.auth.as_ref());
         auth.is_some_and(|auth| auth.is_undecided() && auth.input.is_empty())
     }
 
-    /// The other side has been silent for too long.
+    /// Handles a timeout during authentication.
     pub(super) fn on_silence(&mut self, peer: PeerId) {
         if self.is_plain_so_far(peer) {
             self.go_on_plain(peer);

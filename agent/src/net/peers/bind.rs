@@ -1,4 +1,4 @@
-//! This server's own ports for its peers, as they are bound at the start.
+//! Binds this server's election and quorum ports at startup.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -12,14 +12,16 @@ use crate::net::socket_activation::{self, PassedSockets};
 use crate::net::{Listener, resolver};
 use crate::settings::PeerSettings;
 
-/// Time between two attempts to bind a port, in ms.
+/// The interval between attempts to bind a port.
 const RETRY_INTERVAL_MS: u64 = 1000;
 
-/// Binds this server's ports for its peers, with the configured number of attempts. One address is
-/// enough for a port: those that this host lacks at present are taken out of `settings`.
+/// Binds the election and quorum ports, retrying up to the configured number of times.
+///
+/// Each port needs at least one address. Addresses that are currently unavailable on this host are
+/// removed from `settings`.
 ///
 /// # Errors
-/// The error of the last attempt, with the address.
+/// Returns a message with the address and the error from the last attempt.
 pub fn bind(
     settings: &mut PeerSettings,
     passed: &mut PassedSockets,
@@ -50,7 +52,8 @@ pub fn bind(
     Ok(listeners)
 }
 
-/// Where to listen: at each address, or at each port on all of them.
+/// Returns the addresses to listen on. When listening on all interfaces, only the first address for
+/// each port number is needed.
 pub(super) fn places(
     names: &[(String, u16)],
     listen_on_all: bool,
@@ -62,7 +65,7 @@ pub(super) fn places(
     distinct.map(|(_, name)| name).take(LISTENERS_MAX / 2)
 }
 
-/// Adds to `bound` the addresses that it lacks. The error is an address, and why it cannot be bound.
+/// Binds the addresses that are not in `bound` yet. An error contains the address and the reason.
 fn bind_all(
     port: Port,
     names: &[HostPort],
@@ -99,7 +102,7 @@ fn open(port: Port, address: SocketAddr, passed: &mut PassedSockets) -> io::Resu
     }
 }
 
-/// The address to bind. Blocks on the system's resolver, which is harmless at the start.
+/// Returns the address to bind. This blocks on the system resolver, which is acceptable at startup.
 fn address_of(name: &(String, u16), listen_on_all: bool) -> Option<SocketAddr> {
     if listen_on_all {
         Some(all_addresses(name.1))

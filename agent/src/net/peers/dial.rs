@@ -1,8 +1,8 @@
-//! Dials all addresses of a server at once; the first to answer becomes the connection.
+//! Connects to a peer by trying all of its addresses in parallel and using the first that answers.
 //!
-//! A server may be reached over several networks, of which any may be down, and a lookup may be
-//! slow, so no attempt waits for another. Names are looked up again for each dial. If a lookup is
-//! slow, the dial also tries the addresses that the name had before.
+//! A peer may be reachable over several networks. Any of them can be down and DNS can be slow, so
+//! no attempt waits for another. Host names are resolved again for each connection. If a lookup is
+//! slow, the host's last known addresses are tried as well.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -20,18 +20,18 @@ use crate::net::stream::Stream;
 use crate::net::{resolver, socket_activation};
 use crate::sys::clock;
 
-/// Addresses that are tried at the same time; the others when one of these has failed.
+/// The maximum number of addresses tried at the same time. The others wait until an attempt fails.
 const ATTEMPTS_MAX: usize = 8;
-/// A server that is away for less than this may only be starting or restarting, in ms.
+/// A shorter outage is logged without a warning, because the peer may just be restarting.
 const OUTAGE_WARNING_MS: i64 = 5_000;
-/// How long a dial waits for a lookup before it tries the last known addresses, in ms. It does not try
-/// them at once, because they may belong to another host by now.
+/// How long to wait for a lookup before trying the last known addresses. They are not tried
+/// immediately because they may now belong to another host.
 pub(super) const SLOW_LOOKUP_MS: i64 = 300;
 
-/// A host name that this server has dialed.
+/// The DNS state of a host that this server has dialed.
 #[derive(Debug, Default)]
 pub(super) struct DialedHost {
-    /// All dials share one lookup, so that a slow name server causes no backlog.
+    /// Whether a lookup is running. All dials share it, so a slow name server causes no backlog.
     pub is_resolving: bool,
     /// The result of the last successful lookup.
     pub addresses: Vec<SocketAddr>,
@@ -78,7 +78,7 @@ impl Peers {
         self.try_on(peer);
     }
 
-    /// Why the last dial of this address failed, if it did.
+    /// Returns the error from the last attempt to connect to this address, if it failed.
     pub fn why_unreachable(&self, endpoint: &(String, u16)) -> Option<&DialFailure> {
         self.unreachable.why(endpoint)
     }
@@ -140,7 +140,7 @@ impl Peers {
         }
     }
 
-    /// Lets the dials that have waited too long for a lookup try the last known addresses.
+    /// Tries the last known addresses for each dial whose lookup is taking too long.
     pub(super) fn bypass_slow_lookups(&mut self, now_ms: i64) {
         for peer in self.dials_with_lookups() {
             let Some(Link { dialing, .. }) = self.links.get_mut(&peer) else { continue };
@@ -157,7 +157,8 @@ impl Peers {
         }
     }
 
-    /// Starts as many attempts as allowed; gives up when none is left.
+    /// Starts as many connection attempts as allowed. The dial fails if there is nothing left to
+    /// try.
     fn try_on(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let dialing = &mut link.dialing;
@@ -172,7 +173,7 @@ impl Peers {
                 }
             };
             let interests = Interest::READABLE | Interest::WRITABLE;
-            // All attempts share one token, so an event checks each of them.
+            // All attempts share one token, so each event requires checking all of them.
             if self.registry.register(&mut socket, token_of(peer), interests).is_ok() {
                 dialing.tries.push((address, socket));
             }
@@ -208,7 +209,7 @@ impl Peers {
         };
 
         let (address, socket) = dialing.tries.swap_remove(index);
-        // This closes the other attempts.
+        // Dropping the dial state closes the sockets of the other attempts.
         let dialed = std::mem::take(&mut link.dialing);
         link.stream = Some(Stream::new(socket, self.keepalive));
         link.awaits_writable = true;
@@ -229,7 +230,7 @@ impl Peers {
     }
 }
 
-/// How far an attempt is.
+/// The state of a nonblocking connection attempt.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AttemptState {
     InProgress,

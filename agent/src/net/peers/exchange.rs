@@ -1,11 +1,11 @@
-//! SASL between two servers: its packets, and what either side answers to one.
+//! Implements the packet format and both sides of the SASL exchange between servers.
 //!
 //! ```text
 //! long magic   int status   buffer token        status: 0 in progress, 1 success, -1 refused
 //! ```
 //!
-//! The dialing server begins; on the election port it sends its initial message first. This module
-//! only handles bytes; `authenticate` has the sockets and threads.
+//! The connecting server starts the exchange. On the election port, it sends its initial message
+//! first. The `authenticate` module manages the sockets and threads.
 
 use std::fmt;
 use std::io;
@@ -22,20 +22,20 @@ use super::hosts::Hosts;
 use crate::settings::quorum_sasl::{Logins, Others, Own};
 use crate::sys::file::random_bytes;
 
-/// What each packet begins with.
+/// The first bytes of every packet.
 const MAGIC: [u8; 8] = [0x5f, 0x24, 0x35, 0x01, 0x35, 0x01, 0xed, 0xcc];
-/// Magic, status and length.
+/// The size of the magic number, status and token length.
 const HEADER_BYTES: usize = 16;
-/// Longest token in bytes. Windows makes no larger tickets.
+/// The maximum token size, which is enough for the largest Kerberos tickets that Windows issues.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
-/// Packets that a side takes from the other one at most.
+/// The maximum number of packets accepted from the peer in one exchange.
 const PACKETS_MAX: u32 = 5;
 
 const IN_PROGRESS: i32 = 0;
 const DONE: i32 = 1;
 const REFUSED: i32 = -1;
 
-/// A packet of the other side.
+/// A SASL packet received from the peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
     status: i32,
@@ -50,10 +50,10 @@ impl Packet {
         bytes
     }
 
-    /// Takes a packet from the front. `None` when it is incomplete.
+    /// Removes a packet from the start of `input`. Returns `None` if the packet is incomplete.
     ///
     /// # Errors
-    /// When the bytes are not a valid packet.
+    /// Fails if the input is not a valid packet.
     pub fn take(input: &mut Vec<u8>) -> Result<Option<Packet>, String> {
         if !may_begin(input) {
             return Err("it sends something else than SASL".to_owned());
@@ -63,7 +63,7 @@ impl Packet {
         let status = reader.int("status").expect("the header is complete");
         let length = reader.int("length").expect("the header is complete");
 
-        // A null token counts as an empty one.
+        // A null token is treated as empty.
         let length = if length == -1 { Ok(0) } else { usize::try_from(length) };
         let Some(length) = length.ok().filter(|length| *length <= TOKEN_BYTES_MAX) else {
             return Err(format!("its token has more than {TOKEN_BYTES_MAX} bytes"));
@@ -74,22 +74,23 @@ impl Packet {
     }
 }
 
-/// Whether the input may be the beginning of a packet.
+/// Returns whether the input could be the start of a SASL packet.
 pub fn may_begin(input: &[u8]) -> bool {
     let length = input.len().min(MAGIC.len());
     input[..length] == MAGIC[..length]
 }
 
-/// Whether the first bytes of a connection hold a packet.
+/// Returns whether the first bytes of a connection contain a SASL packet.
 pub fn is_in(bytes: &[u8], port: Port) -> bool {
     let Ok(Some(length)) = opening_length(bytes, port) else { return false };
     bytes.get(length..).is_some_and(|rest| rest.starts_with(&MAGIC))
 }
 
-/// The length of the initial message before the packets. `None` when it is incomplete.
+/// Returns the length of the initial message that precedes the SASL packets, or `None` if that
+/// message is incomplete.
 ///
 /// # Errors
-/// When the initial message is invalid.
+/// Fails if the initial message is invalid.
 pub fn opening_length(input: &[u8], port: Port) -> Result<Option<usize>, String> {
     if port == Port::Quorum {
         return Ok(Some(0));
@@ -98,12 +99,12 @@ pub fn opening_length(input: &[u8], port: Port) -> Result<Option<usize>, String>
     Ok(links::hello(&mut reader)?.map(|_| reader.position()))
 }
 
-/// The last packet for a server that is refused. As from Apache's servers, its token is empty and not null.
+/// Returns the packet that refuses a peer. As in ZooKeeper, its token is empty rather than null.
 pub fn refusal() -> Vec<u8> {
     Packet::bytes(REFUSED, Some(b""))
 }
 
-/// One side of an exchange.
+/// This server's side of a SASL exchange.
 pub struct Party {
     role: ExchangeRole,
     packets: u32,
@@ -122,22 +123,22 @@ impl fmt::Debug for Party {
     }
 }
 
-/// What a side does next.
+/// The action to take after a step of the exchange.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Action {
-    /// It sends this and waits for the other side.
+    /// Send this packet and wait for the peer's reply.
     Sends(Vec<u8>),
-    /// The authentication has succeeded; these bytes are still sent.
+    /// Authentication has succeeded. Send this final packet unless it is empty.
     Agrees(Vec<u8>),
-    /// It ends the connection, after it has sent this, for this reason.
+    /// Send this packet unless it is empty, and close the connection for the given reason.
     Refuses(Vec<u8>, String),
 }
 
 impl Party {
-    /// The side that authenticates a connecting server.
+    /// Creates an exchange that authenticates a connecting peer.
     ///
     /// # Errors
-    /// When there are no random numbers.
+    /// Fails if the system cannot provide random bytes.
     pub fn accepting(logins: &Logins) -> io::Result<Party> {
         let role = match &logins.others {
             Others::DigestMd5(users) => ExchangeRole::VerifiesPassword(
@@ -149,10 +150,10 @@ impl Party {
         Ok(Party { role, packets: 0 })
     }
 
-    /// The side that authenticates to the server on `host`.
+    /// Creates an exchange in which this server authenticates to the peer on `host`.
     ///
     /// # Errors
-    /// When there are no random numbers.
+    /// Fails if the system cannot provide random bytes.
     pub fn dialling(logins: &Logins, host: &str) -> io::Result<Party> {
         let role = match &logins.own {
             Own::DigestMd5(user, password) => ExchangeRole::HasPassword(digest::Client::new(
@@ -166,17 +167,17 @@ impl Party {
         Ok(Party { role, packets: 0 })
     }
 
-    /// Whether a step reads files or asks a KDC, so that it belongs on a helper thread.
+    /// Returns whether a step may read files or contact a KDC, and so must run on a worker thread.
     pub fn is_slow(&self) -> bool {
         matches!(self.role, ExchangeRole::VerifiesTicket(_) | ExchangeRole::HasTicket(_))
     }
 
-    /// The first packet of the side that has dialled.
+    /// Starts the exchange on the connecting side.
     pub fn begin(&mut self) -> Action {
         self.answer(&Packet { status: IN_PROGRESS, token: Vec::new() }, &Hosts::default())
     }
 
-    /// Takes a packet of the other side. `hosts`: those of the members.
+    /// Handles a packet from the peer. A Kerberos principal must name one of `hosts`.
     pub fn take(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
         self.packets += 1;
         if self.packets > PACKETS_MAX {
@@ -218,7 +219,7 @@ impl Party {
     }
 }
 
-/// What the side that has dialled does after a packet.
+/// Handles a packet on the connecting side.
 fn client_step(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Action {
     let refuse = |reason: &str| Action::Refuses(Vec::new(), reason.to_owned());
     if packet.status != IN_PROGRESS && packet.status != DONE {
@@ -243,7 +244,8 @@ mod tests {
 
     use super::*;
 
-    /// An exchange of Apache's servers, recorded: the user is `zk`, the password `quorumsecret`.
+    /// Values recorded from an exchange between ZooKeeper servers, with the user `zk` and the
+    /// password `quorumsecret`.
     const NONCE: &str = "2EfGyvT2po1WUYd7qnP/UKMSCbXa22DeNdAALPtI";
     const CNONCE: &str = "ZsZ12qrgnNYfb8qemkI5ajZvq9F5D/7gLmfTB/G5";
     const RESPONSE: &str = "088943e9e5889b7417ba51d4027963be";
@@ -255,7 +257,7 @@ mod tests {
         head.map(Result::unwrap).chain(token.bytes()).collect()
     }
 
-    /// The learner's two packets and the leader's.
+    /// Returns the learner's two packets and the leader's two packets.
     fn recorded() -> [[Vec<u8>; 2]; 2] {
         let uri = "zookeeper-quorum/zk-quorum-sasl-md5";
         let response = format!(

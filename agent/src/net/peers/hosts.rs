@@ -1,14 +1,14 @@
-//! Which Kerberos principals are members: those that name a host of the server list.
+//! Checks that a Kerberos principal names a host in the ensemble's membership.
 //!
-//! A realm gives tickets to users and to other services as well, so that a ticket alone proves nothing here.
-//! Hosts are compared by their exact text, as in Apache's servers. A configuration that was proposed counts
-//! too: the servers that it adds have to connect before it can be in force.
+//! A realm also issues tickets to users and other services, so a valid ticket does not prove
+//! membership. As in ZooKeeper, host names must match exactly. Hosts in a proposed membership are
+//! accepted too, because new servers have to connect before it can take effect.
 
 use std::collections::BTreeSet;
 
 use zk_core::Members;
 
-/// The hosts of the server list.
+/// The hosts in the active and proposed memberships.
 #[derive(Clone, Debug, Default)]
 pub struct Hosts {
     active: BTreeSet<String>,
@@ -16,27 +16,26 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// Those of a server that starts.
     pub fn new(active: &Members, proposed: Option<&Members>) -> Hosts {
         Hosts { active: host_names(active), proposed: proposed.map(host_names).unwrap_or_default() }
     }
 
-    /// Adds the hosts of a proposed configuration.
+    /// Accepts the hosts of a proposed membership in addition to the active ones.
     pub fn propose(&mut self, members: &Members) {
         self.proposed = host_names(members);
     }
 
-    /// Keeps only the hosts of this configuration, which is now in force.
+    /// Replaces all hosts with those of a membership that has just taken effect.
     pub fn activate(&mut self, members: &Members) {
         *self = Hosts::new(members, None);
     }
 
-    /// Whether a principal is that of a member.
+    /// Checks that a principal belongs to a member.
     ///
     /// # Errors
-    /// The reason and the remedy.
+    /// Returns the reason for the refusal and a suggested fix.
     pub fn check(&self, principal: &str) -> Result<(), String> {
-        // A backslash escapes a separator within a part, and no host name contains one.
+        // A backslash can escape a separator, and never appears in a valid host name.
         let parts: Vec<&str> = principal.split(['/', '@']).collect();
         let host = match parts[..] {
             [_, host, _] if !principal.contains('\\') => host,
@@ -71,7 +70,8 @@ fn host_names(members: &Members) -> BTreeSet<String> {
 mod tests {
     use super::*;
 
-    /// Goal: no other principal of the realm makes a member (CVE-2023-44981 let those without a host in).
+    /// Goal: no other principal in the realm is accepted as a member. In CVE-2023-44981, ZooKeeper
+    /// accepted principals without a host.
     #[test]
     fn a_principal_must_name_a_host_of_the_list() {
         let list = |hosts: [&str; 2]| {

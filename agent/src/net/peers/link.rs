@@ -1,4 +1,4 @@
-//! One connection to another server, from its dial to its end.
+//! Defines the state of one connection to another server.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
@@ -13,113 +13,109 @@ use crate::net::peers::exchange::Party;
 use crate::net::peers::output::Output;
 use crate::net::stream::{Readiness, Stream};
 
-/// The stage of a connection.
+/// The lifecycle phase of a peer connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Its addresses are looked up and tried.
+    /// The peer's addresses are being resolved and tried.
     Dialing,
-    /// It was accepted, and its first byte decides whether it has TLS. The core does not know it yet.
+    /// An incoming connection is waiting for its first byte, which shows whether it uses TLS. It
+    /// has not been reported to the core yet.
     Undecided,
-    /// The TLS handshake waits for the other side.
+    /// The TLS handshake is waiting for the peer.
     Shaking,
-    /// A helper thread computes for the handshake.
+    /// A worker thread is running a step of the TLS handshake.
     Computing,
-    /// The two sides authenticate by SASL.
+    /// The SASL exchange is in progress.
     Authenticating,
-    /// It is established.
+    /// The connection is established and carries the core's data.
     Open,
-    /// The core has closed it: pending output is still sent, and input is discarded.
+    /// The core has closed the connection. Pending output is still sent, but input is discarded.
     Closing,
 }
 
 /// The attempts to establish a connection.
 #[derive(Debug, Default)]
 pub struct Dialing {
-    /// Names that are being looked up.
+    /// The host names that are still being resolved.
     pub lookups: Vec<(String, u16)>,
-    /// When the last known addresses of those names are tried as well.
+    /// The time at which to fall back to the last known addresses of the unresolved hosts.
     pub fallback_ms: Option<i64>,
     pub tries: Vec<(SocketAddr, TcpStream)>,
     pub rest: VecDeque<SocketAddr>,
     pub seen: Vec<SocketAddr>,
-    /// The dialed names. With TLS they are kept until the first bytes arrive, because the other
-    /// side may refuse our certificate until then.
+    /// The endpoints being dialed. With TLS they are kept until the first data arrives, because the
+    /// peer can still reject this server's certificate before then.
     pub names: Vec<(String, u16)>,
-    /// Why the last attempt failed, if one did.
+    /// The error from the most recent failed attempt.
     pub failed: Option<ErrorKind>,
 }
 
-/// The certificate that the other side has presented.
+/// The identity in the certificate that a peer presented.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PeerCertificate {
-    /// The subject of its certificate, and the address that it came from.
+    /// The certificate's subject, followed by the peer's address.
     pub subject: String,
-    /// The hosts that it names.
+    /// The host names and addresses in the certificate.
     pub names: Vec<String>,
 }
 
-/// A running SASL exchange.
+/// The state of a connection during SASL authentication.
 #[derive(Debug, Default)]
 pub(super) struct Authentication {
-    /// None before the other side has begun, and while a helper has it.
+    /// The exchange, or `None` if it has not started or is on a worker thread.
     pub party: Option<Party>,
     pub is_helped: bool,
-    /// The initial message: the other side's, or ours on a dialed connection. `None` until it is complete.
+    /// The connecting server's initial message, or `None` until it is complete.
     pub opening: Option<Vec<u8>>,
     /// Input that has not been parsed yet.
     pub input: Vec<u8>,
-    /// A packet that waits for our initial message.
+    /// An outgoing packet that must be sent after this server's initial message.
     pub packet: Vec<u8>,
-    /// What the core sends meanwhile.
+    /// The core's output, which is buffered until authentication succeeds.
     pub held: Output,
-    /// What the certificate of the other side names. The core does not know it yet.
+    /// The peer's certificate, if it has not been reported to the core yet.
     pub certificate: Option<PeerCertificate>,
-    /// The core wants the connection closed once everything has left.
+    /// Whether the core has asked to close the connection after its output has been sent.
     pub closes: bool,
 }
 
 /// A connection to another server.
 #[derive(Debug)]
 pub struct Link {
-    /// Registered edge-triggered.
+    /// The socket, which is registered for edge-triggered events. It is `None` while dialing.
     pub stream: Option<Stream>,
-    /// The other side, for the log.
+    /// The peer's address, for log messages.
     pub address: Option<SocketAddr>,
-    /// To which port of a server it goes.
     pub port: Port,
-    /// It was accepted, not dialed.
+    /// Whether the peer initiated the connection.
     pub accepted: bool,
-    /// Its stage.
     pub phase: Phase,
-    /// The SASL exchange that is under way.
+    /// The authentication state, while a SASL exchange is in progress.
     pub(super) auth: Option<Box<Authentication>>,
-    /// The core knows of it although it is not open yet.
+    /// Whether the connection has been reported to the core even though it is not open yet.
     pub is_known: bool,
-    /// Input for the core that arrived before it was open.
+    /// Input for the core that arrived before the connection was open.
     pub early: Vec<u8>,
-    /// What is tried while it is dialed.
     pub dialing: Dialing,
-    /// Bytes to be sent.
     pub output: Output,
-    /// The deadline of its current stage, `Now::mono_ms`.
+    /// The monotonic time at which the current phase times out.
     pub due_ms: i64,
-    /// What the poll has reported.
     pub io: Readiness,
-    /// A write has failed: the remaining input is read, then the connection ends.
+    /// Whether a write has failed. The remaining input is read before the connection is closed.
     pub broken: bool,
-    /// Registered for writable events too. That is so only while the kernel's buffer is full,
-    /// because such events would otherwise cause extra turns.
+    /// Whether the socket is registered for writable events. They are enabled only while the send
+    /// buffer is full, because they would otherwise cause unnecessary turns.
     pub awaits_writable: bool,
-    /// Our half is shut down.
+    /// Whether the sending side of the socket has been shut down.
     pub shut: bool,
-    /// Bytes were queued since it was last reported as drained.
+    /// Whether output has been queued since the connection was last reported as drained.
     pub owes_drained: bool,
-    /// How often the core has queued packets, for operators.
+    /// The number of times that the core has queued output, for status reports.
     pub sends: u64,
 }
 
 impl Link {
-    /// A connection without a socket, which is about to be dialed.
+    /// Creates an outgoing connection that does not have a socket yet.
     pub fn dialed(port: Port, due_ms: i64) -> Link {
         Link {
             stream: None,
@@ -142,7 +138,7 @@ impl Link {
         }
     }
 
-    /// An accepted connection, which must send its first bytes by `due_ms`.
+    /// Creates an incoming connection. The peer must send its first bytes by `due_ms`.
     pub fn accepted(stream: Stream, address: SocketAddr, port: Port, due_ms: i64) -> Link {
         Link {
             stream: Some(stream),
@@ -153,33 +149,35 @@ impl Link {
         }
     }
 
-    /// Bounds how long sent bytes may stay unacknowledged on an election connection. It is idle while
-    /// all is well, so a silent end of the other side would show only after minutes of resending.
+    /// Limits how long data may remain unacknowledged on an election connection. These connections
+    /// are normally idle, so a dead peer would otherwise be detected only after minutes of
+    /// retransmissions.
     pub fn set_timeout(&mut self, timeout_ms: i64) {
         if let (Some(stream), Port::Election) = (&mut self.stream, self.port) {
             let _ = setsockopt(stream.socket(), sockopt::TcpUserTimeout, &(timeout_ms as u32));
         }
     }
 
-    /// Reads once. Returns 0 when there is nothing to read, and `None` when the connection has ended.
+    /// Performs one read. Returns `Some(0)` if no data is available, or `None` if the connection
+    /// has ended.
     pub fn read(&mut self, buffer: &mut [u8]) -> Option<usize> {
         self.io.hung_up |= self.broken;
         match self.stream.as_mut()?.read(buffer, &mut self.io).ok()? {
             Some(0) => None,
             Some(count) => Some(count),
             None => {
-                // The reported end was that of another address that was tried.
+                // Any reported hangup came from another connection attempt with the same token.
                 self.io.hung_up = false;
                 if self.broken { None } else { Some(0) }
             }
         }
     }
 
-    /// Sends as much as the kernel takes, and registers for a writable event if bytes remain. True
-    /// when everything is sent.
+    /// Writes as much output as the socket accepts, and requests a writable event if any remains.
+    /// Returns whether all output has been sent.
     ///
     /// # Errors
-    /// When the connection is broken.
+    /// Fails if the connection is broken.
     pub fn send(&mut self, registry: &Registry, token: Token) -> io::Result<bool> {
         let Some(stream) = &mut self.stream else { return Ok(true) };
         let written = self.output.flush(stream)?;
@@ -202,12 +200,13 @@ impl Link {
         Ok(is_drained)
     }
 
-    /// Bytes that the core has sent and the kernel has not taken.
+    /// Returns the amount of output that has not been written to the socket yet.
     pub fn queued_bytes(&self) -> usize {
         self.output.len() + self.auth.as_ref().map_or(0, |auth| auth.held.len())
     }
 
-    /// Moves early input into a buffer; `None` when there is none.
+    /// Moves early input into `buffer`. Returns the number of bytes moved, or `None` if there are
+    /// none.
     pub fn take_early(&mut self, buffer: &mut [u8]) -> Option<usize> {
         let count = self.early.len().min(buffer.len());
         buffer[..count].copy_from_slice(&self.early[..count]);
@@ -215,36 +214,36 @@ impl Link {
         (count > 0).then_some(count)
     }
 
-    /// Why TLS has ended the connection, if it has. With TLS 1.3 the other side may refuse our certificate
-    /// after the handshake.
+    /// Returns the TLS error that ended the connection, if any. With TLS 1.3, the peer can reject
+    /// this server's certificate after the handshake.
     pub fn tls_fault(&mut self) -> Option<String> {
         let (socket, tls) = self.stream.as_mut()?.parts();
         let tls = tls?;
-        // An alert may wait.
+        // Send any pending alert.
         let _ = tls.flush(socket);
         tls.shake().err().map(|error| error.to_string())
     }
 
-    /// Shuts down our half.
+    /// Shuts down the sending side of the connection.
     pub fn end(&mut self) {
         if let Some(stream) = &mut self.stream {
             stream.end();
-            // The other side may have gone already.
+            // The peer may already have disconnected.
             let _ = stream.socket().shutdown(Shutdown::Write);
         }
     }
 
-    /// Whether it is still being dialed, or in its TLS handshake or SASL exchange.
+    /// Returns whether the connection is still dialing, in its TLS handshake, or authenticating.
     pub fn is_arriving(&self) -> bool {
         !matches!(self.phase, Phase::Open | Phase::Closing)
     }
 
-    /// Whether the core knows of this connection.
+    /// Returns whether the connection has been reported to the core.
     pub fn is_known_to_core(&self) -> bool {
         self.is_open() || self.is_known
     }
 
-    /// Whether its bytes go to the core.
+    /// Returns whether the connection's input is passed to the core.
     pub fn is_open(&self) -> bool {
         self.phase == Phase::Open
     }

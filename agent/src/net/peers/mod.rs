@@ -1,8 +1,8 @@
-//! The other servers: connections to and from them on the election and the quorum port.
+//! Manages the connections to and from other servers on the election and quorum ports.
 //!
-//! Carries bytes for the core without interpreting them. Each connection has a number that is never
-//! used again. Its end is reported exactly once, also if it was never established, and nothing is
-//! reported after that. Nothing here blocks: names are looked up on threads.
+//! This module transfers bytes for the core without interpreting them. Each connection has an ID
+//! that is never reused. Its last event is exactly one `Closed`, even if it could not be
+//! established. No call blocks, because host names are resolved on worker threads.
 
 mod bind;
 pub mod hosts;
@@ -42,37 +42,37 @@ use secure::Secure;
 pub use unreachable::DialFailure;
 use unreachable::Unreachable;
 
-/// The first of the peers' tokens; clients have the ones below.
+/// The first poll token for peers. Clients use lower tokens.
 pub const TOKENS: usize = 1 << 40;
-/// Listeners at most.
+/// The maximum number of listening sockets.
 const LISTENERS_MAX: usize = 64;
-/// Bytes queued for a peer above which its connection is closed.
+/// A peer's connection is closed if its queued output would exceed this size.
 pub const OUTPUT_BYTES_MAX: usize = 256 << 20;
-/// Accepted connections at most.
+/// The maximum number of incoming connections. Additional ones are reset.
 pub const ACCEPTED_MAX: usize = 256;
-/// How long an accepted connection may stay silent at first, in ms.
+/// How long an incoming connection may take to send its first byte.
 pub const FIRST_BYTE_MS: i64 = 10_000;
-/// How long a closing connection may take to flush, in ms.
+/// How long a closing connection may take to send its remaining output.
 pub const FLUSH_MS: i64 = 2000;
-/// Size of the buffer that all connections are read into.
+/// The size of the read buffer that all connections share.
 const BUFFER_BYTES: usize = 64 << 10;
-/// Different lines about other hosts that are logged in a minute at most.
+/// The maximum number of distinct messages about remote hosts that are logged per minute.
 const LOGGED_LINES_MAX: usize = 64;
-/// Reads of each connection in a turn.
+/// The number of reads allowed in one turn for each ready connection.
 const READS_PER_TURN: usize = 8;
 
 /// An event for the core.
 #[derive(Debug, PartialEq, Eq)]
 pub enum PeerEvent<'a> {
-    /// The other side has presented this certificate; `Accepted` or `Connected` follows.
+    /// The peer has presented this certificate. `Accepted` or `Connected` follows.
     Certified(PeerId, PeerCertificate),
-    /// A connection to one of our ports was accepted.
+    /// An incoming connection was accepted on this port.
     Accepted(PeerId, Port),
-    /// A dialed connection is established.
+    /// An outgoing connection was established.
     Connected(PeerId),
     /// Bytes were received.
     Bytes(PeerId, &'a [u8]),
-    /// A connection is gone or could not be made.
+    /// A connection was closed or could not be established.
     Closed(PeerId),
 }
 
@@ -81,18 +81,18 @@ pub enum PeerEvent<'a> {
 pub struct Peers {
     registry: Registry,
     listeners: Vec<(Port, Listener)>,
-    /// Where this server listens when it is reconfigured.
+    /// The state for rebinding the listeners when this server's addresses change.
     moves: Moves,
     links: BTreeMap<PeerId, Link>,
     accepted: usize,
     next_accepted: u64,
-    /// A connection was refused for the limit, and that was logged.
+    /// Whether reaching [`ACCEPTED_MAX`] has already been logged.
     full: bool,
     resolver: Resolver<Lookup>,
     dialed_hosts: BTreeMap<String, dial::DialedHost>,
     connect_ms: i64,
     keepalive: bool,
-    /// [`OUTPUT_BYTES_MAX`], or less under a memory limit.
+    /// The output limit for each peer, which is below [`OUTPUT_BYTES_MAX`] if memory is limited.
     output_bytes_max: usize,
     events: VecDeque<PeerEvent<'static>>,
     ready: VecDeque<PeerId>,
@@ -100,39 +100,41 @@ pub struct Peers {
     drained: Vec<PeerId>,
     buffer: Vec<u8>,
     reads_left: usize,
-    /// The earliest deadline of a connection or a port, `Now::mono_ms`.
+    /// The earliest deadline of any connection or listener, in monotonic time.
     due_ms: i64,
     /// The addresses whose last dial failed, and why.
     unreachable: Unreachable,
-    /// Whether the other voters accept connections.
+    /// The periodic checks that the other voters accept connections.
     pub reachability: ReachabilityChecks,
-    /// Limits log lines about connections from other hosts.
+    /// The rate limit for log messages about incoming connections.
     lines: LogLimit,
-    /// TLS; none where all connections are plain.
+    /// The TLS state, or `None` if all connections use plaintext.
     secure: Option<Box<Secure>>,
-    /// SASL; `None` when servers do not authenticate.
+    /// The SASL state, or `None` if SASL between servers is disabled.
     sasl: Option<Box<Authenticator>>,
 }
 
 /// The purpose of a name lookup.
 #[derive(Debug)]
 enum Lookup {
-    /// A server on this host is dialed.
+    /// Resolving a peer's host in order to connect to it.
     Peer(String),
-    /// This server is to listen there.
+    /// Resolving one of this server's addresses in order to listen on it.
     Listen(Port, (String, u16)),
 }
 
-/// A token is the connection's number with its highest bit rotated to the lowest.
+/// Returns a connection's poll token. Rotating the ID's highest bit to the lowest position keeps
+/// the tokens of incoming connections small.
 fn token_of(peer: PeerId) -> Token {
     Token(TOKENS + LISTENERS_MAX + peer.0.rotate_left(1) as usize)
 }
 
 impl Peers {
-    /// Registers the listeners. `wake` wakes the poll that `registry` belongs to.
+    /// Creates an empty connection table and registers the listeners. `wake` must interrupt the
+    /// poll that `registry` belongs to.
     ///
     /// # Errors
-    /// An error of the operating system.
+    /// Fails if a listener cannot be registered or the registry cannot be cloned.
     pub fn new(
         settings: &PeerSettings,
         mut listeners: Vec<(Port, Listener)>,
@@ -170,23 +172,23 @@ impl Peers {
         })
     }
 
-    /// Lowers the bytes that may be queued for one peer.
+    /// Sets the output limit for each peer, up to [`OUTPUT_BYTES_MAX`].
     pub fn bound(&mut self, output_bytes: usize) {
         self.output_bytes_max = output_bytes.min(OUTPUT_BYTES_MAX);
     }
 
-    /// Bytes that a learner has queued for its leader.
+    /// Returns the amount of output that this server has queued for its leader.
     pub fn bytes_for_leader(&self) -> usize {
         let to_leader = |link: &&Link| !link.accepted && link.port == Port::Quorum;
         self.links.values().filter(to_leader).map(Link::queued_bytes).sum()
     }
 
-    /// Connections, made and being made.
+    /// Returns the number of connections, including those still being established.
     pub fn count(&self) -> usize {
         self.links.len()
     }
 
-    /// Handles an event of the poll for one of the peers' tokens.
+    /// Handles a readiness event for a peer connection or listener.
     pub fn on_event(&mut self, token: usize, event: &Event) {
         let index = token - TOKENS;
         if index < LISTENERS_MAX {
@@ -237,13 +239,13 @@ impl Peers {
         }
     }
 
-    /// Removes a connection, and reports that to the core.
+    /// Removes a connection and reports it to the core as closed.
     fn drop_link(&mut self, peer: PeerId) {
         self.forget(peer);
         self.events.push_back(PeerEvent::Closed(peer));
     }
 
-    /// Queues bytes for a peer; they leave at [`Peers::flush`].
+    /// Queues bytes for a peer, to be sent by [`PeerConnections::flush`].
     pub fn send(&mut self, peer: PeerId, bytes: &[u8]) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if link.phase == Phase::Closing || link.broken || bytes.is_empty() {
@@ -268,12 +270,12 @@ impl Peers {
         self.make_dirty(peer);
     }
 
-    /// A connection's address, the bytes that wait for it, and how often packets were queued for it.
+    /// Returns a connection's remote address, its number of queued bytes and its number of sends.
     pub fn stats_of(&self, peer: PeerId) -> Option<(Option<SocketAddr>, usize, u64)> {
         self.links.get(&peer).map(|link| (link.address, link.queued_bytes(), link.sends))
     }
 
-    /// The address of the connection that log lines call `name`.
+    /// Returns the remote address of the connection that appears as `name` in log messages.
     pub fn address_of(&self, name: &str) -> Option<SocketAddr> {
         self.links.iter().find(|(peer, _)| peer.to_string() == name)?.1.address
     }
@@ -297,7 +299,7 @@ impl Peers {
         }
     }
 
-    /// Begins a turn: takes the results of helpers, accepts connections, and handles timeouts.
+    /// Starts a turn by processing worker results, accepting connections and handling timeouts.
     pub fn begin_turn(&mut self, now_ms: i64) {
         while let Some((lookup, addresses)) = self.resolver.next_found() {
             match lookup {
@@ -378,10 +380,11 @@ impl Peers {
         self.bypass_slow_lookups(now_ms);
     }
 
-    /// The next event for the core in this turn. While `held`, no connection is read.
+    /// Returns the next event for the core in this turn. No connection is read while `is_paused` is
+    /// set.
     pub fn next(&mut self, is_paused: bool) -> Option<PeerEvent<'_>> {
         while let Some(event) = self.events.pop_front() {
-            // The core may have closed a dialed connection meanwhile.
+            // The core may have closed an outgoing connection since its event was queued.
             let is_known = |peer| self.links.get(peer).is_some_and(Link::is_known_to_core);
             if !matches!(&event, PeerEvent::Connected(peer) if !is_known(peer)) {
                 return Some(event);
@@ -434,7 +437,7 @@ impl Peers {
         None
     }
 
-    /// Sends what was queued.
+    /// Writes the queued output of all connections.
     pub fn flush(&mut self) {
         let mut dirty = std::mem::take(&mut self.dirty);
         for &peer in &dirty {
@@ -453,8 +456,8 @@ impl Peers {
         }
         match link.send(&self.registry, token_of(peer)) {
             Ok(true) if link.phase == Phase::Closing => {
-                // Unread input would turn the close into a reset, which discards what we sent; so
-                // read until the other side closes.
+                // Closing a socket with unread input sends a reset, which would discard the output.
+                // Keep reading until the peer closes its side.
                 if !std::mem::replace(&mut link.shut, true) {
                     link.end();
                     link.io.readable = true;
@@ -486,7 +489,8 @@ impl Peers {
         }
     }
 
-    /// Whether there is something to do at once. While `held`, no connection is read.
+    /// Returns whether there is work to do immediately. Pending input is ignored while `is_paused`
+    /// is set.
     pub fn has_work(&self, now_ms: i64, is_paused: bool) -> bool {
         !self.events.is_empty()
             || (!self.ready.is_empty() && !is_paused)
@@ -495,26 +499,26 @@ impl Peers {
             || self.listeners.iter().any(|(_, listener)| listener.has_work(now_ms))
     }
 
-    /// When there is something to do at the latest, `Now::mono_ms`.
+    /// Returns the monotonic time by which the next turn must start.
     pub fn deadline_ms(&self) -> i64 {
         let accepts = self.listeners.iter().filter_map(|(_, listener)| listener.deadline_ms());
         let secure = self.secure.as_ref().map(|secure| secure.deadline_ms());
         accepts.chain(secure).fold(self.due_ms, i64::min)
     }
 
-    /// Its listeners that no socket unit holds, for the service manager to keep.
+    /// Returns a port's listening sockets for the service manager to keep, excluding socket units.
     pub fn own_fds(&self, port: Port) -> impl Iterator<Item = BorrowedFd<'_>> {
         let listeners =
             self.listeners.iter().filter(move |(listener_port, _)| *listener_port == port);
         listeners.filter_map(|(_, listener)| listener.own_fd())
     }
 
-    /// Whether a listener was opened or closed since the last call.
+    /// Returns whether a listener has been opened or closed since the last call.
     pub fn take_moved(&mut self) -> bool {
         self.moves.take_moved()
     }
 
-    /// Where it listens.
+    /// Returns the address of each listener.
     pub fn addresses(&self) -> impl Iterator<Item = (Port, SocketAddr)> + '_ {
         self.listeners.iter().map(|(port, listener)| (*port, listener.address()))
     }

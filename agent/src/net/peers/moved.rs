@@ -1,8 +1,8 @@
-//! Ports of this server that move when the ensemble is reconfigured or its name gets a new address, or
-//! whose address was missing at startup.
+//! Rebinds this server's peer ports while it is running.
 //!
-//! Connections to the old port stay open, and so does the old port until a new one is bound. A port that
-//! cannot be bound is tried again every second, with a new lookup of its name on the resolver's threads.
+//! This is needed after a reconfig, when the server's host name resolves to a new address, or when
+//! an address was unavailable at startup. Established connections stay open, and the old listener
+//! stays open until a new one is bound. A failed bind is retried every second with a fresh lookup.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,30 +18,30 @@ use crate::net::resolver::HostPort;
 use crate::net::{Listener, resolver, socket_activation};
 use crate::settings::PeerSettings;
 
-/// Time between two attempts to bind a port, in ms.
+/// The interval between attempts to bind a port.
 const RETRY_INTERVAL_MS: i64 = 1000;
-/// Time between two lookups of a name at which this server listens, in ms.
+/// The interval between lookups of a host name that this server listens on.
 const LOOKUP_INTERVAL_MS: i64 = 5000;
 
-/// Where this server listens, and where it should.
+/// The current and the desired addresses of the listeners.
 #[derive(Debug)]
 pub(super) struct Moves {
     listen_on_all: bool,
-    /// The addresses of the listeners, in their order.
+    /// The configured address of each listener, in the same order as the listeners.
     places: Vec<HostPort>,
     wanted: Vec<(Port, HostPort)>,
-    /// Addresses whose names are being looked up.
+    /// The addresses whose host names are being resolved.
     resolving: Vec<(Port, HostPort)>,
-    /// When to look up and bind the wanted addresses again.
+    /// The time at which to resolve and bind the desired addresses again.
     due_ms: Option<i64>,
-    /// A listener was opened or closed.
+    /// Whether a listener has been opened or closed since this flag was last taken.
     moved: bool,
-    /// Spaces out the lines about addresses that cannot be bound.
+    /// The recent bind failures, used to rate-limit their log messages.
     failures: Unreachable,
 }
 
 impl Moves {
-    /// What is bound at the start.
+    /// Creates the state for the listeners that were bound at startup.
     pub fn new(settings: &PeerSettings) -> Moves {
         let listen_on_all = settings.listen_on_all;
         let places = places(&settings.election, listen_on_all)
@@ -57,7 +57,7 @@ impl Moves {
         }
     }
 
-    /// Whether a listener was opened or closed since the last call.
+    /// Returns whether a listener has been opened or closed since the last call.
     pub fn take_moved(&mut self) -> bool {
         std::mem::take(&mut self.moved)
     }
@@ -67,8 +67,9 @@ impl Moves {
     }
 }
 
-/// Whether a listener's name now has other addresses. While DNS fails, a host's own name may have none,
-/// or only a loopback address; the listener stays then.
+/// Returns whether a listener's host name now resolves to different addresses. During a DNS outage,
+/// the local host name may resolve to nothing or to a loopback address, so those results are
+/// ignored.
 fn has_moved(listener: &Listener, addresses: &[SocketAddr]) -> bool {
     let bound = listener.address().ip().to_canonical();
     let is_usable = |new: &SocketAddr| bound.is_loopback() || !new.ip().is_loopback();
@@ -79,7 +80,7 @@ fn has_moved(listener: &Listener, addresses: &[SocketAddr]) -> bool {
 }
 
 impl Peers {
-    /// Listens at exactly these addresses, as soon as they can be bound.
+    /// Switches the listeners to these addresses as soon as they can be bound.
     pub fn listen_at(&mut self, election: &[HostPort], quorum: &[HostPort]) {
         let listen_on_all = self.moves.listen_on_all;
         let endpoints_for = |port, names: &[HostPort]| -> Vec<(Port, HostPort)> {
@@ -91,7 +92,7 @@ impl Peers {
         self.wake_by(0);
     }
 
-    /// Binds the missing listeners, and closes those that they replace.
+    /// Binds any missing listeners, and closes the listeners that they replace.
     pub(super) fn bind_moved(&mut self, now_ms: i64) {
         if self.moves.due_ms.is_none_or(|due_ms| due_ms > now_ms) {
             return;
@@ -115,7 +116,7 @@ impl Peers {
         }
     }
 
-    /// The name of an address to listen on was looked up.
+    /// Handles the result of resolving an address that this server should listen on.
     pub(super) fn on_place_found(
         &mut self,
         port: Port,
@@ -125,7 +126,7 @@ impl Peers {
     ) {
         let resolved = (port, endpoint);
         self.moves.resolving.retain(|resolving| *resolving != resolved);
-        // It may have been moved again meanwhile.
+        // The desired addresses may have changed during the lookup.
         if self.moves.wanted.contains(&resolved) {
             self.try_at(port, resolved.1, addresses, now_ms);
             self.look_again_by(now_ms + LOOKUP_INTERVAL_MS);
@@ -167,7 +168,7 @@ impl Peers {
         }
     }
 
-    /// Listens at one of the `addresses` of a wanted place.
+    /// Ensures that the server listens on one of the `addresses` that `endpoint` resolves to.
     fn try_at(&mut self, port: Port, endpoint: HostPort, addresses: &[SocketAddr], now_ms: i64) {
         let old = self.listener_at(port, &endpoint);
         if old.is_none_or(|index| has_moved(&self.listeners[index].1, addresses)) {
@@ -233,7 +234,7 @@ impl Peers {
         Ok(())
     }
 
-    /// When to try again to bind a port.
+    /// Returns the time of the next attempt to bind a port.
     pub(super) fn moves_due_ms(&self) -> i64 {
         self.moves.due_ms.unwrap_or(i64::MAX)
     }

@@ -1,31 +1,31 @@
-//! The output queue of a peer: bytes in chunks, so that a long queue is never moved.
+//! Queues a peer's output in chunks, so that a long queue never has to be copied.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Write};
 
-/// Size of a chunk in bytes; a larger piece is a chunk of its own.
+/// The default chunk size. A larger write gets a chunk of its own.
 const CHUNK_BYTES: usize = 64 << 10;
-/// The largest chunk that an empty queue keeps. New memory for each large txn would cost page faults.
+/// The largest chunk that an empty queue keeps for reuse. Allocating new memory for every large
+/// transaction would cause page faults.
 const KEPT_BYTES_MAX: usize = 2 << 20;
-/// Chunks that are handed to the kernel at once.
+/// The maximum number of chunks in one vectored write.
 const SLICES_MAX: usize = 32;
 
-/// Bytes that the kernel didn't take yet.
+/// The bytes waiting to be written to a peer's socket.
 #[derive(Debug, Default)]
 pub struct Output {
     chunks: VecDeque<Vec<u8>>,
-    /// Bytes of the first chunk that are sent.
+    /// The number of bytes in the first chunk that have already been sent.
     start: usize,
     len: usize,
 }
 
 impl Output {
-    /// Bytes to be sent.
+    /// Returns the number of unsent bytes.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Adds bytes at the end.
     pub fn push(&mut self, bytes: &[u8]) {
         self.len += bytes.len();
         if let Some(last) = self.chunks.back_mut()
@@ -39,7 +39,7 @@ impl Output {
         self.chunks.push_back(chunk);
     }
 
-    /// Adds what waits in another queue, of which nothing is sent.
+    /// Appends another queue, which must not have been partially sent.
     pub fn append(&mut self, mut other: Output) {
         assert!(other.start == 0, "a part of it is sent already: {} bytes", other.start);
         if self.len == 0 {
@@ -50,15 +50,15 @@ impl Output {
         }
     }
 
-    /// Forgets everything.
+    /// Discards all queued output.
     pub fn clear(&mut self) {
         *self = Output::default();
     }
 
-    /// Writes as much as the kernel takes. True when everything is written.
+    /// Writes as much as the socket accepts, and returns whether the queue is now empty.
     ///
     /// # Errors
-    /// When the connection is broken.
+    /// Fails if the connection is broken.
     pub fn flush(&mut self, socket: &mut impl Write) -> io::Result<bool> {
         while self.len > 0 {
             let mut slices = [IoSlice::new(&[]); SLICES_MAX];
@@ -91,7 +91,7 @@ impl Output {
             }
             written -= rest;
             self.start = 0;
-            // The last chunk is kept for what comes next, unless it is a huge one.
+            // Keep the last chunk for reuse unless it is very large.
             if count == 1 && first.capacity() <= KEPT_BYTES_MAX {
                 first.clear();
                 return;
@@ -105,7 +105,7 @@ impl Output {
 mod tests {
     use super::*;
 
-    /// Takes some bytes, then none, then some.
+    /// A writer that accepts `capacity` more bytes and then returns `WouldBlock`.
     struct LimitedWriter {
         written: Vec<u8>,
         capacity: usize,

@@ -1,7 +1,8 @@
-//! Checks regularly that this server could connect to both peer ports of each other voter.
+//! Periodically checks that this server can connect to both peer ports of every other voter.
 //!
-//! A follower dials its leader, so it looks healthy even if nobody can connect to it. Without these
-//! checks that would show only when it is needed as the next leader.
+//! A follower initiates the connection to its leader, so it looks healthy even if its own ports are
+//! unreachable. Without these checks, the problem would go unnoticed until it had to become the
+//! leader.
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
@@ -14,15 +15,15 @@ use super::unreachable::DialFailure;
 use crate::net::resolver::{self, HostPort};
 use crate::worker::{Pool, Wake};
 
-/// Time between two rounds of checks, in ms.
+/// The interval between rounds of checks.
 const CHECK_INTERVAL_MS: i64 = 3_000;
-/// Long enough for one lost packet.
+/// The connection timeout, which allows for one retransmission.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A voter, and why it could not be reached.
+/// A voter and, if it was unreachable, the reason.
 type CheckResult = (PeerPorts, Option<String>);
 
-/// The latest result for each voter.
+/// The periodic reachability checks, and the latest result for each voter.
 #[derive(Debug)]
 pub struct ReachabilityChecks {
     worker: Pool<CheckResult>,
@@ -36,7 +37,7 @@ impl ReachabilityChecks {
         ReachabilityChecks { worker, results: BTreeMap::new(), due_ms: i64::MIN }
     }
 
-    /// Takes the finished checks, and begins the next round when it is due.
+    /// Collects the finished checks, and starts the next round if it is due.
     #[inline]
     pub fn advance(&mut self, core: &Replica, now_ms: i64) {
         while self.worker.pending() > 0 {
@@ -58,8 +59,8 @@ impl ReachabilityChecks {
         }
     }
 
-    /// The voters that could not be reached, with the cause. A result no longer counts once its voter
-    /// has restarted or has another address.
+    /// Returns each unreachable voter and the cause. A result is ignored if the voter has since
+    /// restarted or changed its address.
     pub fn failures(&self, core: &Replica) -> Vec<(i64, &str)> {
         let voters = voters(core);
         let current = self.results.values().filter(|(checked, _)| voters.contains(checked));

@@ -1,4 +1,4 @@
-//! SASL between two servers over loopback, as the loop drives it. The tests play the core.
+//! Tests SASL between two servers over loopback. The tests take the role of the core.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -20,7 +20,7 @@ const DIALED: PeerId = PeerId(2);
 const OPENING: &[u8] = b"\xff\xff\xff\xff\xff\xff\0\0\0\0\0\0\0\0\0\x02\0\0\0\x08zk1:3888";
 const MAGIC: &[u8] = b"\x5f\x24\x35\x01\x35\x01\xed\xcc";
 
-/// A server that authenticates with this password, and accepts the password `secret`.
+/// Creates a server that authenticates with `password` and accepts the password `secret`.
 fn server(dials: bool, insists: bool, password: &str) -> Side {
     let mut users = Users::default();
     users.add_lines("zk:secret").unwrap();
@@ -30,7 +30,7 @@ fn server(dials: bool, insists: bool, password: &str) -> Side {
     Side::with(Some(QuorumSasl { dials, insists, logins, members }))
 }
 
-/// The first side dials the second. On the port for votes it sends its initial message and a vote.
+/// Connects `local` to `remote`. On the election port, also sends an initial message and a vote.
 fn dial(local: &mut Side, remote: &Side, port: Port) {
     let endpoint = remote.port(port);
     local.dial(DIALED.0, &[endpoint], port);
@@ -85,8 +85,8 @@ fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
     }
 }
 
-/// Goal: while SASL is introduced, a server without it is let in, also one that has nothing to say after its
-/// initial message; and the core's answer goes out.
+/// Goal: while SASL is optional, a server without SASL is accepted and receives the core's reply,
+/// even if it sends only its initial message.
 #[test]
 fn where_nobody_insists_others_come_in_without() {
     let mut local = server(false, false, "");
@@ -97,7 +97,7 @@ fn where_nobody_insists_others_come_in_without() {
     local.peers.send(DIALED, OPENING);
     until(&mut local, &mut remote, |_, remote| remote.bytes == OPENING);
     remote.peers.send(ACCEPTED, b"answer");
-    // The answer is held back while an exchange may still begin.
+    // The reply is buffered for as long as the peer might still start an exchange.
     remote.now_ms = clock::now().mono_ms + super::authenticate::QUIET_MS;
     until(&mut local, &mut remote, |local, _| local.bytes == b"answer");
 
@@ -109,8 +109,8 @@ fn where_nobody_insists_others_come_in_without() {
     until(&mut local, &mut remote, |_, remote| remote.bytes == b"packet");
 }
 
-/// Goal: a server that is to be dialled back sends its initial message and no more; it is heard although its
-/// core has closed the connection before the exchange is over.
+/// Goal: the initial message is delivered even if the sender's core closes the connection during
+/// the exchange. A server does this when it wants the peer to connect back.
 #[test]
 fn a_knock_is_heard() {
     for insists in [true, false] {
@@ -130,7 +130,7 @@ fn a_knock_is_heard() {
     }
 }
 
-/// What a port answers to these bytes before it ends the connection.
+/// Sends `bytes` to a port, and returns everything received until the connection is closed.
 fn answer(remote: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
     let endpoint = remote.port(port);
     let mut outsider = TcpStream::connect((endpoint.0.as_str(), endpoint.1)).unwrap();

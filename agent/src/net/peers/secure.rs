@@ -1,9 +1,9 @@
-//! TLS between servers. The core learns of a connection when its handshake is complete.
+//! Performs TLS handshakes between servers, before their connections are reported to the core.
 //!
-//! The loop reads and writes; helper threads do the cryptography. The first byte of an accepted
-//! connection shows whether it has TLS. The names in the other side's certificate go to the core,
-//! which decides whether they are those of a member. A refused server is logged with the reason,
-//! but not each time, because it retries several times a second.
+//! The event loop does the I/O, and worker threads do the cryptography. The first byte of an
+//! incoming connection shows whether it uses TLS. The core receives the names in the peer's
+//! certificate and decides whether they belong to a member. Refusals are logged with a rate limit,
+//! because a refused peer retries several times a second.
 
 use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
@@ -22,13 +22,13 @@ use crate::settings::{PortKind, QuorumTls};
 use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
-/// Helper threads for handshakes. An ensemble has few connections.
+/// The number of handshake threads, which is small because an ensemble has few connections.
 const THREADS: usize = 2;
 
-/// The TLS settings and helpers of all connections.
+/// The TLS settings and worker threads shared by all peer connections.
 #[derive(Debug)]
 pub(super) struct Secure {
-    /// Whether other servers are dialed by TLS.
+    /// Whether outgoing connections use TLS.
     pub dials: bool,
     accepts: PortKind,
     certificates: Certificates,
@@ -36,7 +36,7 @@ pub(super) struct Secure {
 }
 
 impl Secure {
-    /// None where the settings have no TLS between servers.
+    /// Returns `None` if TLS between servers is disabled.
     pub fn new(tls: Option<&QuorumTls>, wake: &Wake) -> Option<Box<Secure>> {
         let tls = tls?;
         let in_use = InUse::between_servers(tls).expect("a server that starts opens its stores");
@@ -48,14 +48,14 @@ impl Secure {
         }))
     }
 
-    /// When the files of the certificates are checked next.
+    /// Returns the time at which the certificate files are next checked.
     pub fn deadline_ms(&self) -> i64 {
         self.certificates.deadline_ms()
     }
 }
 
-/// The reason to refuse a connection whose first bytes begin TLS or SASL, which this server does
-/// not expect.
+/// Returns the reason for refusing a peer that starts TLS or SASL when this server does not expect
+/// it.
 pub(super) fn why_unexpected(link: &Link, first_bytes: &[u8]) -> Option<&'static str> {
     if let Some(reason) = why_no_tls(&link.stream, first_bytes) {
         return Some(reason);
@@ -65,7 +65,7 @@ pub(super) fn why_unexpected(link: &Link, first_bytes: &[u8]) -> Option<&'static
         )
 }
 
-/// The reason to refuse a plain connection whose first bytes begin TLS.
+/// Returns the reason for refusing a peer that starts a TLS handshake on a plaintext connection.
 pub(super) fn why_no_tls(stream: &Option<Stream>, first_bytes: &[u8]) -> Option<&'static str> {
     let is_plain = stream.as_ref().is_some_and(|stream| stream.sealed().is_none());
     (is_plain && first_bytes.first() == Some(&TLS_FIRST_BYTE)).then_some(
@@ -75,10 +75,10 @@ pub(super) fn why_no_tls(stream: &Option<Stream>, first_bytes: &[u8]) -> Option<
 }
 
 impl Peers {
-    /// Uses new certificates for new connections.
+    /// Replaces the certificates used for new connections.
     ///
     /// # Errors
-    /// Why the old ones stay in use.
+    /// Fails if the new certificate has expired. The current certificates then stay in use.
     pub fn show_certificates(&mut self, new: InUse) -> Result<(), String> {
         match &mut self.secure {
             Some(secure) => secure.certificates.replace(new),
@@ -86,10 +86,12 @@ impl Peers {
         }
     }
 
-    /// Continues the handshakes whose helper is done, and checks for new certificates.
+    /// Checks for new certificates, and continues the handshakes for which a worker has finished a
+    /// step.
     pub(super) fn shake_hands(&mut self, now_ms: i64) {
         if let Some(secure) = &mut self.secure {
-            // New ones are in use at once: each connection asks for them.
+            // The result is not needed, because each new connection fetches the current
+            // certificates.
             secure.certificates.look(now_ms);
         }
         while let Some(result) =
@@ -99,7 +101,7 @@ impl Peers {
         }
     }
 
-    /// Starts TLS on a dialed connection.
+    /// Starts the TLS handshake on an outgoing connection.
     pub(super) fn begin_handshake(&mut self, peer: PeerId) {
         let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
@@ -117,7 +119,7 @@ impl Peers {
         self.go_on(peer);
     }
 
-    /// The socket of a connection in its handshake has become readable or writable.
+    /// Continues the handshake after the socket has become readable or writable.
     pub(super) fn go_on(&mut self, peer: PeerId) {
         let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
         let Some(stream) = &mut link.stream else { return };
@@ -165,7 +167,7 @@ impl Peers {
         }
     }
 
-    /// Has a helper do the cryptography for what the other side has sent.
+    /// Runs the next handshake step on a worker thread.
     fn compute(&mut self, peer: PeerId) {
         let (Some(secure), Some(link)) = (&mut self.secure, self.links.get_mut(&peer)) else {
             return;
@@ -179,7 +181,7 @@ impl Peers {
         }
     }
 
-    /// Takes the result of a handshake step from a helper.
+    /// Handles the result of a handshake step.
     fn take_back(&mut self, (peer, (tls_stream, result)): (PeerId, Shaken)) {
         // The connection may have timed out, or the core may have closed it.
         let Some(link) = self.links.get_mut(&peer) else { return };
@@ -194,7 +196,8 @@ impl Peers {
             }
             Ok(true) => peer_certificate(stream, link.address, &mut secure.certificates),
             Err(error) => {
-                // An alert may wait, which is the other side's only hint.
+                // Send any pending alert, because it is the only explanation that the peer
+                // receives.
                 let _ = stream.flush();
                 Err(error.to_string())
             }
@@ -205,7 +208,8 @@ impl Peers {
         }
     }
 
-    /// Continues after TLS, or without it: with SASL if that is needed.
+    /// Starts SASL if it is needed, and otherwise opens the connection. Any TLS handshake must be
+    /// complete.
     pub(super) fn let_in(&mut self, peer: PeerId, certificate: Option<PeerCertificate>) {
         if self.needs_authentication(peer) {
             self.begin_authentication(peer, certificate);
@@ -214,11 +218,12 @@ impl Peers {
         }
     }
 
-    /// Opens a connection, and reports it to the core unless the core knows it already.
+    /// Marks a connection as open, and reports it to the core if that has not happened yet.
     pub(super) fn open(&mut self, peer: PeerId, certificate: Option<PeerCertificate>) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.phase = Phase::Open;
-        // Bytes that arrived with the end of the handshake cause no further event.
+        // Data that arrived together with the last handshake message will not trigger another
+        // event.
         link.io.readable = true;
         if !link.accepted {
             link.due_ms = i64::MAX;
@@ -238,7 +243,7 @@ impl Peers {
         self.make_dirty(peer);
     }
 
-    /// Ends a connection that could not be established.
+    /// Closes a connection that could not be established, and logs the reason.
     pub(super) fn give_up(&mut self, peer: PeerId, reason: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         if !link.accepted {
@@ -256,11 +261,11 @@ impl Peers {
         }
     }
 
-    /// A connection was not established in time.
+    /// Handles a connection that was not established in time.
     pub(super) fn give_up_late(&mut self, peer: PeerId) {
         let Some(link) = self.links.get(&peer) else { return };
         match link.phase {
-            // A host that connects and sends nothing is not worth a line in the log.
+            // A host that connects without sending anything is not worth logging.
             Phase::Undecided => self.forget(peer),
             Phase::Dialing => {
                 self.note_unreachable(peer, &DialFailure::Timeout);
@@ -271,7 +276,7 @@ impl Peers {
         }
     }
 
-    /// Logs a refused connection; at level DEBUG if the same was logged recently.
+    /// Logs a refused connection. A recently logged message is repeated only at the debug level.
     pub(super) fn note_refused(&mut self, peer: PeerId, reason: &str) {
         let Some(link) = self.links.get(&peer) else { return };
         let Some(address) = link.address else { return };
@@ -280,8 +285,8 @@ impl Peers {
         log::log!(level, "peers: refused port={port} address={address} reason=\"{reason}\"");
     }
 
-    /// A connection that the core knows has ended. With TLS 1.3 the other side may refuse our certificate
-    /// as late as now.
+    /// Logs the TLS error, if any, that ended an established connection. With TLS 1.3, the peer can
+    /// reject this server's certificate after the handshake.
     pub(super) fn note_end(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         if link.stream.as_ref().is_none_or(|stream| stream.sealed().is_none()) {
@@ -295,8 +300,8 @@ impl Peers {
     }
 }
 
-/// The names in the other side's certificate. `None` without one, which the settings allow only
-/// where certificates do not decide membership.
+/// Returns the identity in the peer's certificate, or `None` if it presented no certificate. The
+/// settings allow that only if certificates are not used to verify membership.
 fn peer_certificate(
     stream: &Stream,
     peer_address: Option<SocketAddr>,

@@ -1,6 +1,7 @@
-//! Connections over loopback, as the loop drives them.
+//! Tests peer connections over loopback, using a minimal event loop.
 //!
-//! The clock of a side stands still unless the test moves it, so no timeout fires by itself.
+//! Each test server's clock advances only when the test changes it, so timeouts never fire
+//! unexpectedly.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream as BlockingStream};
@@ -14,7 +15,7 @@ use crate::settings::QuorumSasl;
 use crate::sys::clock;
 use crate::testing::{PATIENCE, UNKNOWN_HOST, reserve_port};
 
-/// Everything that happened to a connection, in order; bytes as their number.
+/// An event that a test server has observed. For received data, only the length is recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Seen {
     Accepted(PeerId, Port),
@@ -34,7 +35,7 @@ pub(super) struct Side {
 }
 
 const ELECTION: Port = Port::Election;
-/// Longer than a test waits, because the kernel applies it too.
+/// The connection timeout. It must outlast the test, because the kernel enforces it in real time.
 const CONNECT_MS: i64 = 120_000;
 
 impl Side {
@@ -66,7 +67,7 @@ impl Side {
         (address.ip().to_string(), address.port())
     }
 
-    /// A turn as the loop has it.
+    /// Runs one turn of the event loop.
     pub fn turn(&mut self) {
         let mut events = Events::with_capacity(64);
         let busy = self.peers.has_work(self.now_ms, self.is_paused);
@@ -123,7 +124,7 @@ impl Side {
     }
 }
 
-/// Lets both sides turn until this holds.
+/// Runs both servers until `done` returns true.
 pub(super) fn until(local: &mut Side, remote: &mut Side, done: impl Fn(&Side, &Side) -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !done(local, remote) {
@@ -133,7 +134,7 @@ pub(super) fn until(local: &mut Side, remote: &mut Side, done: impl Fn(&Side, &S
     }
 }
 
-/// Two sides, a connection from the first to the second, and its number at the second.
+/// Connects two servers. Returns both servers and the connection's ID on each of them.
 fn pair() -> (Side, Side, PeerId, PeerId) {
     let mut local = Side::new();
     let mut remote = Side::new();
@@ -155,8 +156,8 @@ fn tokens_and_numbers_are_one_to_one() {
     }
 }
 
-/// Goal: bytes arrive whole and in order however slowly they are taken, and the drained queue is
-/// reported once.
+/// Goal: all data arrives in order even if it is read slowly, and the queue is reported as drained
+/// exactly once.
 #[test]
 fn many_bytes_leave_in_parts_and_are_drained_once() {
     let (mut local, mut remote, peer, accepted) = pair();
@@ -222,7 +223,7 @@ fn the_next_address_is_tried_and_names_are_looked_up() {
     local.until("connecting", |server| server.saw(&Seen::Connected(peer)));
 }
 
-/// A port that never answers: its accept queue is full, so new connections are dropped.
+/// Creates a listener that never answers. Its accept queue is full, so new connections are dropped.
 fn unresponsive_listener() -> (Listener, Vec<BlockingStream>) {
     let silent = Listener::bind("127.0.0.1:0".parse().unwrap(), Some(1)).unwrap();
     // Linux queues one connection more than the backlog.
@@ -230,8 +231,8 @@ fn unresponsive_listener() -> (Listener, Vec<BlockingStream>) {
     (silent, filling)
 }
 
-/// Goal: silent addresses and unknown names do not delay a server that has a working address; that
-/// connection carries bytes both ways.
+/// Goal: unresponsive addresses and unknown host names do not delay connecting to a server that
+/// also has a working address.
 #[test]
 fn the_first_address_that_answers_is_the_connection() {
     let mut local = Side::new();
@@ -276,7 +277,7 @@ fn a_dial_into_the_void_ends_in_time() {
 #[test]
 fn a_close_flushes_what_was_sent_before_and_nothing_after() {
     let (mut local, mut remote, peer, accepted) = pair();
-    // What is unread must not turn the close into a reset, which takes the last bytes away.
+    // Unread input must not cause a reset, which would discard the end of the output.
     remote.peers.send(accepted, b"unread");
     remote.turn();
     local.peers.send(peer, &vec![7; 3_000_000]);
@@ -385,8 +386,8 @@ fn a_taken_port_stops_the_start_and_a_missing_address_need_not() {
     assert_eq!(bound(vec![free, settings.election[0].clone()]), None, "another server is there");
 }
 
-/// Goal: a port that moves to a name is bound after a lookup on a thread. An unknown name is
-/// retried without blocking the loop, and a later move replaces it.
+/// Goal: a new listening address is resolved on a worker thread and then bound. An unknown host
+/// name is retried without blocking the event loop, until another address replaces it.
 #[test]
 fn a_port_that_moves_waits_for_its_name_alone() {
     let mut local = Side::new();
@@ -409,7 +410,7 @@ fn a_port_that_moves_waits_for_its_name_alone() {
     remote.until("reaching the place", |server| server.saw(&Seen::Connected(peer)));
 }
 
-/// Method: the test supplies the answers of the name server.
+/// Method: the test supplies the DNS results.
 #[test]
 fn a_listener_follows_its_name_to_a_new_address() {
     let mut local = Side::new();

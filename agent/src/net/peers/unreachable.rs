@@ -1,5 +1,7 @@
-//! Addresses of other servers that could not be reached, and why. They are logged at growing
-//! intervals, because a server that is down is dialed several times a second.
+//! Tracks which peer addresses are unreachable, and why.
+//!
+//! Failures are logged with exponential backoff, because a server that is down is dialed several
+//! times a second.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,18 +9,18 @@ use std::io::ErrorKind;
 
 use crate::net::resolver::HostPort;
 
-/// Addresses that are remembered: more than an ensemble has.
+/// The maximum number of tracked addresses, which is more than an ensemble needs. All entries are
+/// discarded at this limit.
 const ENDPOINTS_MAX: usize = 512;
-/// The first pause between two lines about the same address and reason, in ms; it doubles each
-/// time.
+/// The initial interval between log messages about the same failure. It doubles after each message.
 const LOG_INTERVAL_MS: i64 = 5_000;
-/// The longest of these pauses, in ms.
+/// The maximum interval between log messages about the same failure.
 const LOG_INTERVAL_MS_MAX: i64 = 600_000;
 
-/// A server that is needed is dialed more often than this, in ms.
+/// A longer gap between attempts means that this server had stopped trying to reach the peer.
 const DIALS_GAP_MS: i64 = 5_000;
 
-/// Why a connection to another server could not be established.
+/// The reason why a connection to another server could not be established.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DialFailure {
     UnknownHost,
@@ -26,7 +28,7 @@ pub enum DialFailure {
     Refused,
     Timeout,
     NoRoute,
-    /// Another failure, such as one of TLS or SASL, with its message.
+    /// Any other failure, such as a TLS or SASL error, with its message.
     Other(String),
 }
 
@@ -78,13 +80,13 @@ struct OutageRecord {
 }
 
 impl Unreachable {
-    /// Why an address could not be reached when it was last tried, if so.
+    /// Returns the error from the last attempt to reach an address, if it failed.
     pub fn why(&self, endpoint: &HostPort) -> Option<&DialFailure> {
         self.endpoints.get(endpoint).map(|failure| &failure.cause)
     }
 
-    /// Records a failed dial. When a log line is due, returns for how long the address has been
-    /// unreachable, in ms.
+    /// Records a failed dial. If it should be logged, returns the number of milliseconds for which
+    /// the address has been unreachable.
     pub fn note(&mut self, endpoint: &HostPort, cause: &DialFailure, now_ms: i64) -> Option<i64> {
         if self.endpoints.len() >= ENDPOINTS_MAX {
             self.endpoints.clear();
@@ -97,7 +99,7 @@ impl Unreachable {
             log_interval_ms: LOG_INTERVAL_MS,
         });
 
-        // Nobody has dialed for a while, so the server may have been there meanwhile.
+        // After a gap in the attempts, the peer may have been reachable in the meantime.
         let gap_ms = now_ms - failure.last_ms;
         failure.last_ms = now_ms;
         if gap_ms > DIALS_GAP_MS && *cause == DialFailure::Refused {
@@ -117,7 +119,7 @@ impl Unreachable {
         Some(now_ms - failure.since_ms)
     }
 
-    /// A server was reached at one of its addresses.
+    /// Clears the failures for all of a peer's addresses after one of them has been reached.
     pub fn forget(&mut self, endpoints: &[HostPort]) {
         self.endpoints.retain(|endpoint, _| !endpoints.contains(endpoint));
     }
