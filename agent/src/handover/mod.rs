@@ -120,7 +120,7 @@ impl Arrived {
         // If a message exceeded the open file limit, the kernel would install only some of its
         // descriptors, and there would be no way to close them.
         if expected as u64 > descriptors {
-            warn(expected, &format!("the limit of open files leaves room for {descriptors}"));
+            warn(expected, &format!("the open file limit allows only {descriptors} connections"));
             return None;
         }
 
@@ -177,11 +177,11 @@ impl Arrived {
         conns.retain(|(conn, _)| conn.due_ms > now_ms);
 
         if self.state.directory != directory {
-            warn(self.count, "the state is that of another data directory");
+            warn(self.count, "the state belongs to another data directory");
             return None;
         }
         if conns.len() < self.count {
-            warn(self.count - conns.len(), "the start took longer than they may be held");
+            warn(self.count - conns.len(), "startup took longer than the connections may be held");
         }
         if conns.is_empty() { None } else { Some((self.state.head, conns)) }
     }

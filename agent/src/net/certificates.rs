@@ -195,7 +195,8 @@ impl Certificates {
         {
             let file = in_use.stores.shown();
             let day = certificate::day(at_s);
-            let reason = format!("{file} is not taken: it expired on {day}; issue a new one");
+            let reason =
+                format!("{file} was not loaded: it expired on {day}; issue a new certificate");
             self.refuse(&reason);
             return Err(reason);
         }
@@ -214,7 +215,9 @@ impl Certificates {
 
     fn refuse(&self, reason: &str) {
         self.in_use.server.stats().count_reload(false);
-        log::error!("certificates: refused reason=\"{reason}\" (the old ones stay in use)");
+        log::error!(
+            "certificates: refused reason=\"{reason}\" (the previous certificates stay in use)"
+        );
     }
 
     fn watch_own(&mut self) {
@@ -275,7 +278,8 @@ impl Certificates {
             let file = self.in_use.stores.shown();
             match remaining_days {
                 ..0 => log::error!(
-                    "certificates: expired on={day} file={file} (the other side refuses it)"
+                    "certificates: expired on={day} file={file} (clients and other servers will \
+                     reject it)"
                 ),
                 _ => log::warn!("certificates: expires on={day} days={remaining_days} file={file}"),
             }
@@ -283,13 +287,15 @@ impl Certificates {
         if let Some((day, ..0)) = self.revoked.as_mut().and_then(Expiry::take_due) {
             let family = self.in_use.stores.family;
             log::warn!(
-                "certificates: crl_expired on={day} key={family}crlFile (it is still used; get a new list from the CA)"
+                "certificates: crl_expired on={day} key={family}crlFile (it is still used; get a \
+                 new list from the CA)"
             );
         }
         for (name, expiry) in &mut self.others {
             if let Some((day, remaining_days)) = expiry.take_due() {
                 log::warn!(
-                    "certificates: peer_expires on={day} days={remaining_days} certificate={name:?} (as shown when it last connected)"
+                    "certificates: peer_expires on={day} days={remaining_days} \
+                     certificate={name:?} (presented when that server last connected)"
                 );
             }
         }

@@ -86,6 +86,6 @@ mod tests {
         assert_eq!(more, 62);
         let later =
             (0..1000).filter(|index| limit.is_due(host, &index.to_string(), 120_000)).count();
-        assert_eq!(later, 2, "only the lines that are a minute old make room");
+        assert_eq!(later, 2, "only messages that are a minute old should expire");
     }
 }

@@ -81,6 +81,6 @@ mod tests {
     fn a_name_that_is_not_there_has_no_address() {
         let names = [(UNKNOWN_HOST.to_owned(), 1), ("127.0.0.1".to_owned(), 2)];
         assert_eq!(look_up(&names[..1]), []);
-        assert_eq!(look_up(&names).len(), 1, "the others are still found");
+        assert_eq!(look_up(&names).len(), 1, "the other host should still be resolved");
     }
 }

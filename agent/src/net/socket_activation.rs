@@ -75,8 +75,8 @@ impl PassedSockets {
 
             if ![CLIENT, SECURE, "quorum", "election"].contains(&base) {
                 return Err(format!(
-                    "the service manager passes a socket with the name {name:?}, which has no use \
-                     here; set FileDescriptorName= in its unit to client, secure, quorum or election"
+                    "the service manager passed a socket with the unknown name {name:?}; set \
+                     FileDescriptorName= in its unit to client, secure, quorum or election"
                 ));
             }
 
@@ -90,14 +90,14 @@ impl PassedSockets {
                     continue;
                 }
                 return Err(format!(
-                    "the socket {name:?} that the service manager passes does not listen on a \
-                     TCP port; use ListenStream= with a port, and Accept=no"
+                    "the socket {name:?} from the service manager is not listening on a TCP port; \
+                     use ListenStream= with a port, and Accept=no"
                 ));
             }
             if name == CLIENT && passed.sockets.iter().any(|(other_name, _)| *other_name == name) {
                 return Err(
-                    "the service manager passes more than one socket with the name \"client\"; \
-                            leave one ListenStream= in its unit"
+                    "the service manager passed more than one socket named \"client\"; keep only \
+                     one ListenStream= in its unit"
                         .to_owned(),
                 );
             }
@@ -167,8 +167,9 @@ impl PassedSockets {
         let address = listener.address();
         if wanted.port() != 0 && !is_same_address(address, wanted) {
             log::warn!(
-                "{SOCKET_DIFFERS} name={name} address={address} settings={wanted} (the socket of the \
-                 service manager is used; correct ListenStream= of its unit, or the settings)"
+                "{SOCKET_DIFFERS} name={name} address={address} settings={wanted} (using the \
+                 service manager's socket; correct ListenStream= in its unit, or the configuration \
+                 file)"
             );
         }
         Ok(Some(listener))
@@ -298,7 +299,7 @@ mod tests {
         let mut listener = passed.client(wildcard, None).unwrap();
         assert_eq!(listener.address(), wildcard);
         let _client = std::net::TcpStream::connect(address).unwrap();
-        assert!(listener.accept(0).unwrap().is_some(), "nobody else takes it");
+        assert!(listener.accept(0).unwrap().is_some(), "the new listener should get the client");
         drop(held);
     }
 
@@ -338,8 +339,8 @@ mod tests {
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let elsewhere = passed.client("127.0.0.1:0".parse().unwrap(), None).unwrap();
         assert_ne!(elsewhere.address(), old);
-        assert_eq!(passed.kept(), ["kept-client"], "so that it is given back");
-        std::net::TcpListener::bind(old).expect("the old place is free");
+        assert_eq!(passed.kept(), ["kept-client"], "the unused socket must still be listed");
+        std::net::TcpListener::bind(old).expect("the old address should be free");
     }
 
     /// Goal: if startup fails to bind a new port, the next startup can try either the old or the

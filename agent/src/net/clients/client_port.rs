@@ -73,11 +73,12 @@ pub const NO_TLS: [u8; 7] = [0x15, 3, 1, 0, 2, 2, 70];
 impl fmt::Display for BadLength {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_tls() {
-            return f.write_str("it speaks TLS to a port without it; use secureClientPort");
+            return f.write_str("the client speaks TLS to a port without it; use secureClientPort");
         }
         write!(
             f,
-            "its frame has the length {}; it speaks another protocol, or is far above jute.maxbuffer",
+            "invalid frame length {}; the client uses another protocol, or its request is far \
+             larger than jute.maxbuffer",
             self.length
         )
     }

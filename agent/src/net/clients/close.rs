@@ -124,7 +124,7 @@ impl Clients {
             if conn.generation == generation && is_overdue {
                 if !conn.pause.is_closing() {
                     self.counters.handshake_late += 1;
-                    let reason = "it has asked for no session within nio.sessionlessCnxnTimeout";
+                    let reason = "no session was requested within nio.sessionlessCnxnTimeout";
                     self.note_refusal(slot, Cause::Late, reason);
                 }
                 self.drop_now(slot);

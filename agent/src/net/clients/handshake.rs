@@ -92,7 +92,9 @@ impl Handshakes {
         let Some(leaf) = conn.place.certificate() else { return Ok(None) };
         match (self.ids.of(leaf), &self.ids) {
             (Ok(id), _) => Ok(Some(id)),
-            (Err(reason), ClientId::Subject) => Err(format!("its certificate: {reason}")),
+            (Err(reason), ClientId::Subject) => {
+                Err(format!("cannot read the client's certificate: {reason}"))
+            }
             (Err(reason), ClientId::Alternative(_)) => {
                 self.log_limit.warn("net: client_without_id", conn.peer, reason, now_ms);
                 Ok(None)
@@ -139,7 +141,8 @@ impl Clients {
             tls.shaking += 1;
         } else {
             self.counters.handshakes_exceeded += 1;
-            let reason = "netty.server.outstandingHandshake.limit handshakes are under way";
+            let reason = "too many TLS handshakes are in progress; see \
+                          netty.server.outstandingHandshake.limit";
             self.refusals.add(peer, Cause::Connections, reason);
         }
         admitted

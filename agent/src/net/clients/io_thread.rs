@@ -203,7 +203,11 @@ impl IoThread {
         let polled = self.poll.poll(events, has_work.then_some(Duration::ZERO));
         self.channels.wakeup.set_asleep(false);
         if let Err(error) = polled {
-            assert_eq!(error.kind(), ErrorKind::Interrupted, "a network thread's poll: {error}");
+            assert_eq!(
+                error.kind(),
+                ErrorKind::Interrupted,
+                "a network thread failed to poll: {error}"
+            );
             return;
         }
 
@@ -300,7 +304,7 @@ impl IoThread {
             has_ended: false,
             closing: false,
         }));
-        assert!(before.is_none(), "seat {seat} of a network thread is taken");
+        assert!(before.is_none(), "seat {seat} of a network thread is already in use");
         self.make_ready(seat);
     }
 

@@ -193,11 +193,14 @@ impl Clients {
         let host_connections = self.per_ip.get(&peer.ip()).copied().unwrap_or(0);
         let is_at_limit = |max: u32, count: usize| max > 0 && count >= max as usize;
         let limit = if self.live >= self.descriptors_max {
-            Some("the server has no descriptor left; raise its limit of open files")
+            Some("the server has run out of file descriptors; raise its open file limit")
         } else if is_at_limit(self.limits.connections_max, self.live) {
-            Some("the server has maxCnxns connections; raise that limit")
+            Some("the server has reached maxCnxns connections; raise that limit")
         } else if is_at_limit(self.limits.connections_per_ip_max, host_connections as usize) {
-            Some("its host has maxClientCnxns connections; close some, or raise that limit")
+            Some(
+                "the client's host has reached maxClientCnxns connections; close some, or raise \
+                 that limit",
+            )
         } else {
             None
         };
@@ -323,7 +326,7 @@ impl Clients {
             }
             (bytes, start)
         } else {
-            let mut bytes = self.shared.pop().expect("no more batches than buffers");
+            let mut bytes = self.shared.pop().expect("there is a shared buffer for every batch");
             let start = conn.partial.len();
             bytes[..start].copy_from_slice(&conn.partial);
             conn.partial = Vec::new();
@@ -429,8 +432,8 @@ impl Clients {
 
     fn refuse_large(&mut self, slot: u32) {
         self.counters.large_rejected += 1;
-        let reason = "the unfinished large requests of all clients take too much memory; see \
-            largeRequestMaxBytes and the memory limit";
+        let reason = "partially received large requests are using too much memory; check \
+                      largeRequestMaxBytes and the memory limit";
         self.note_refusal(slot, Cause::TooLarge, reason);
     }
 

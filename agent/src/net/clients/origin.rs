@@ -49,7 +49,8 @@ impl Origins {
             return Ok(true);
         }
         let Some(leaf) = conn.place.certificate() else { return Ok(true) };
-        let info = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
+        let info = certificate::read(leaf)
+            .map_err(|error| format!("cannot read the client's certificate: {error}"))?;
         let client_ip = conn.peer.ip();
         let generation = conn.generation;
         if info.addresses.iter().any(|address| address.to_canonical() == client_ip) {
@@ -58,7 +59,8 @@ impl Origins {
 
         if self.helpers.pending() >= WAITING_MAX {
             return Err(format!(
-                "{WAITING_MAX} clients wait for the name server; put addresses into their certificates"
+                "{WAITING_MAX} clients are already waiting for DNS lookups; add IP addresses to \
+                 their certificates"
             ));
         }
         let work = move || Verdict { slot, generation, result: verify_names(&info, client_ip) };
@@ -80,8 +82,8 @@ fn verify_names(info: &certificate::Info, client_ip: IpAddr) -> Result<(), Strin
         return Ok(());
     }
     Err(format!(
-        "the certificate of {} names [{}], and none of these has the address {client_ip}; issue one with that \
-         address, or remove ssl.clientHostnameVerification",
+        "the certificate of {} names [{}], and none of these has the address {client_ip}; issue a \
+         certificate for that address, or remove ssl.clientHostnameVerification",
         printable(&info.subject),
         printable(&names.join(", "))
     ))

@@ -143,7 +143,7 @@ mod tests {
         queue.start = 90;
         queue.push(&[2; 5]);
         assert_eq!(queue.len(), 15);
-        assert_eq!(queue.bytes.len(), 15, "the sent bytes are gone");
+        assert_eq!(queue.bytes.len(), 15, "the sent bytes should have been removed");
     }
 
     #[test]

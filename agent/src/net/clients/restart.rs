@@ -47,7 +47,7 @@ impl Clients {
     /// contains the time at which it was accepted and the number of frames received.
     pub fn continue_at(&mut self, slot: u32, input: Vec<u8>, output: &[u8], counts: (i64, u64)) {
         self.input_bytes += input.len();
-        let conn = self.get_mut(slot).expect("it was admitted just now");
+        let conn = self.get_mut(slot).expect("the connection has just been admitted");
         (conn.accepted_wall_ms, conn.received) = counts;
         conn.framing = Framing::GREETED;
         conn.backlog = !input.is_empty();

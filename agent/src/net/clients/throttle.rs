@@ -100,8 +100,8 @@ mod tests {
         let mut throttle = Throttle::new(settings(6), 0);
         assert!(throttle.admits(false, 0, 0.9));
         assert!(throttle.admits(true, 0, 0.9));
-        assert!(!throttle.admits(true, 10, 0.9), "one token is left and nothing filled yet");
-        assert!(throttle.admits(true, 11, 0.9), "two more have come");
+        assert!(!throttle.admits(true, 10, 0.9), "only one token is left before the refill");
+        assert!(throttle.admits(true, 11, 0.9), "the refill should add two tokens");
         assert!(!throttle.admits(true, 12, 0.9));
     }
 
@@ -109,10 +109,10 @@ mod tests {
     fn an_empty_bucket_raises_the_odds_of_a_drop() {
         let mut throttle = Throttle::new(ThrottleSettings { freeze_ms: 0, ..settings(3) }, 0);
         assert!(throttle.admits(false, 0, 0.9));
-        assert!(!throttle.admits(false, 1, 0.9), "empty");
+        assert!(!throttle.admits(false, 1, 0.9), "the bucket should be empty");
         assert_eq!(throttle.drop_probability(), 0.5);
-        assert!(!throttle.admits(true, 21, 0.2), "dropped by chance");
-        assert_eq!(throttle.drop_probability(), 0.25, "but calmer");
+        assert!(!throttle.admits(true, 21, 0.2), "the request should be dropped at random");
+        assert_eq!(throttle.drop_probability(), 0.25, "the probability should have decreased");
         assert!(throttle.admits(true, 22, 0.2));
     }
 }

@@ -33,8 +33,8 @@ const WORKER_TIMEOUT_MS: i64 = 30_000;
 const THREADS: usize = 2;
 
 /// The reason for refusing a peer that does not start a SASL exchange.
-const NO_SASL: &str = "it connects without SASL; set quorum.auth.enableSasl=true and \
-                       quorum.auth.learnerRequireSasl=true there";
+const NO_SASL: &str = "the peer connects without SASL; set quorum.auth.enableSasl=true and \
+                       quorum.auth.learnerRequireSasl=true on that server";
 
 /// The SASL settings and worker threads shared by all peer connections.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Authenticator {
         Some(Box::new(Authenticator {
             dials: sasl.dials,
             insists: sasl.insists,
-            logins: sasl.logins.clone().expect("a server that starts has read its JAAS file"),
+            logins: sasl.logins.clone().expect("the JAAS file is read before the server starts"),
             hosts: Hosts::new(&sasl.members.0, sasl.members.1.as_ref()),
             helpers: Pool::new("peers-sasl", THREADS, wake),
         }))
@@ -140,7 +140,7 @@ impl Peers {
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
         match Party::dialling(&sasl.logins, host) {
             Ok(party) => self.step(peer, party, None),
-            Err(error) => self.give_up(peer, &format!("no random numbers: {error}")),
+            Err(error) => self.give_up(peer, &format!("cannot generate a SASL nonce: {error}")),
         }
     }
 
@@ -167,7 +167,7 @@ impl Peers {
             return;
         }
 
-        link.auth.as_mut().expect("it is under way").is_helped = true;
+        link.auth.as_mut().expect("authentication is in progress").is_helped = true;
         let hosts = sasl.hosts.clone();
         let work = move || {
             let action = step(&mut party, &hosts);
@@ -175,7 +175,9 @@ impl Peers {
         };
         match sasl.helpers.run(work) {
             Ok(()) => self.give_time(peer, WORKER_TIMEOUT_MS),
-            Err(error) => self.give_up(peer, &format!("no thread for Kerberos: {error}")),
+            Err(error) => {
+                self.give_up(peer, &format!("cannot start a thread for Kerberos: {error}"))
+            }
         }
     }
 
@@ -247,7 +249,7 @@ impl Peers {
         let Some(auth) = link.auth.as_mut().filter(|auth| !auth.closes) else { return };
         if auth.opening.is_none() {
             let length = opening_length(bytes, link.port).ok().flatten();
-            let length = length.expect("the core begins with a whole initial message");
+            let length = length.expect("the core first sends a complete initial message");
             let (opening, rest) = bytes.split_at(length);
             auth.opening = Some(opening.to_vec());
             bytes = rest;
@@ -267,7 +269,7 @@ impl Peers {
         loop {
             let authenticates = |link: &&mut Link| link.phase == Phase::Authenticating;
             let Some(link) = self.links.get_mut(&peer).filter(authenticates) else { return };
-            let auth = link.auth.as_mut().expect("it is under way");
+            let auth = link.auth.as_mut().expect("authentication is in progress");
             if auth.is_helped {
                 return;
             }
@@ -310,7 +312,7 @@ impl Peers {
         };
         match party {
             Ok(party) => self.step(peer, party, Some(packet)),
-            Err(error) => self.give_up(peer, &format!("no random numbers: {error}")),
+            Err(error) => self.give_up(peer, &format!("cannot generate a SASL nonce: {error}")),
         }
     }
 
@@ -320,7 +322,7 @@ impl Peers {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else {
             return Ok(Seen::Part);
         };
-        let auth = link.auth.as_mut().expect("it is under way");
+        let auth = link.auth.as_mut().expect("authentication is in progress");
         if auth.input.is_empty() {
             return Ok(Seen::Part);
         }
@@ -376,7 +378,8 @@ impl Peers {
             && self.lines.is_due(address.ip(), "without_sasl", clock::now().mono_ms)
         {
             log::info!(
-                "peers: without_sasl address={address} (quorum.auth.serverRequireSasl=true would refuse it)"
+                "peers: without_sasl address={address} (quorum.auth.serverRequireSasl=true would \
+                 refuse it)"
             );
         }
         self.end_authentication(peer);
@@ -397,7 +400,7 @@ impl Peers {
 
         self.open(peer, certificate);
         if was_known {
-            self.links.get_mut(&peer).expect("it is open").due_ms = i64::MAX;
+            self.links.get_mut(&peer).expect("the link has just been opened").due_ms = i64::MAX;
         } else if self.links.get(&peer).is_some_and(|link| link.accepted) {
             self.give_time(peer, FIRST_BYTE_MS);
         }
@@ -439,13 +442,12 @@ impl Peers {
                 return;
             }
             None if link.accepted => {
-                "it has ended the connection during SASL; its log has the reason".to_owned()
-            }
-            None => {
-                "the connection ended during SASL; the other side's log may have the reason, or it \
-                     takes no SASL yet: set quorum.auth.enableSasl=true there"
+                "the peer closed the connection during SASL; check its log for the reason"
                     .to_owned()
             }
+            None => "the connection was closed during SASL; check the peer's log, and set \
+                     quorum.auth.enableSasl=true there if it does not accept SASL yet"
+                .to_owned(),
         };
         self.give_up(peer, &reason);
     }
@@ -464,7 +466,7 @@ impl Peers {
             return;
         }
         let Some(link) = self.links.get(&peer) else { return };
-        let auth = link.auth.as_ref().expect("it is under way");
+        let auth = link.auth.as_ref().expect("authentication is in progress");
         if !link.accepted || !auth.is_undecided() {
             self.give_up(peer, "the SASL exchange took too long");
             return;

@@ -38,9 +38,9 @@ pub fn bind(
             let port = socket_activation::name_of(port);
             if bind_attempts.is_some_and(|attempts_max| attempt >= attempts_max) {
                 return Err(format!(
-                    "cannot listen on the {port} port {address} after {attempt} attempts: {reason}; check \
-                     that myid has the number of this host's line in the list, and that the port is \
-                     free; only behind NAT set quorumListenOnAllIPs=true"
+                    "cannot listen on the {port} port {address} after {attempt} attempts: \
+                     {reason}; check that myid matches this host's server.N line and that the port \
+                     is free; set quorumListenOnAllIPs=true only if the host is behind NAT"
                 ));
             }
             log::warn!("{BIND_FAILED} port={port} address={address} error=\"{reason}\"");

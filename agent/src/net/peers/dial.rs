@@ -94,8 +94,8 @@ impl Peers {
                 let level = if outage_ms < OUTAGE_WARNING_MS { Level::Info } else { Level::Warn };
                 log::log!(
                     level,
-                    "{PEER_NOT_REACHED} port={port} address={host}:{port_number} reason=\"{failure}\" \
-                     for_s={}",
+                    "{PEER_NOT_REACHED} port={port} address={host}:{port_number} \
+                     reason=\"{failure}\" for_s={}",
                     outage_ms / 1000
                 );
             }

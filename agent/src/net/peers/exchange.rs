@@ -56,7 +56,7 @@ impl Packet {
     /// Fails if the input is not a valid packet.
     pub fn take(input: &mut Vec<u8>) -> Result<Option<Packet>, String> {
         if !may_begin(input) {
-            return Err("it sends something else than SASL".to_owned());
+            return Err("the peer sent data that is not a SASL packet".to_owned());
         }
         let Some((head, rest)) = input.split_first_chunk::<HEADER_BYTES>() else { return Ok(None) };
         let mut reader = Reader::new(&head[MAGIC.len()..]);
@@ -66,7 +66,7 @@ impl Packet {
         // A null token is treated as empty.
         let length = if length == -1 { Ok(0) } else { usize::try_from(length) };
         let Some(length) = length.ok().filter(|length| *length <= TOKEN_BYTES_MAX) else {
-            return Err(format!("its token has more than {TOKEN_BYTES_MAX} bytes"));
+            return Err(format!("the peer's SASL token is larger than {TOKEN_BYTES_MAX} bytes"));
         };
         let Some(token) = rest.get(..length).map(<[u8]>::to_vec) else { return Ok(None) };
         input.drain(..HEADER_BYTES + length);
@@ -181,7 +181,7 @@ impl Party {
     pub fn take(&mut self, packet: &Packet, hosts: &Hosts) -> Action {
         self.packets += 1;
         if self.packets > PACKETS_MAX {
-            return self.refuse(format!("it has sent more than {PACKETS_MAX} SASL packets"));
+            return self.refuse(format!("the peer sent more than {PACKETS_MAX} SASL packets"));
         }
         self.answer(packet, hosts)
     }
@@ -224,8 +224,8 @@ fn client_step(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Actio
     let refuse = |reason: &str| Action::Refuses(Vec::new(), reason.to_owned());
     if packet.status != IN_PROGRESS && packet.status != DONE {
         return refuse(
-            "it refuses the password or the ticket that this server has for others; its log has the \
-             reason: correct the section for learners here, or that for servers there",
+            "the peer rejected this server's password or ticket; its log has the reason; correct \
+             the JAAS learner section on this server, or the server section on the peer",
         );
     }
     match (step(&packet.token), packet.status) {
@@ -234,7 +234,7 @@ fn client_step(packet: &Packet, step: impl FnOnce(&[u8]) -> ClientStep) -> Actio
         }
         (ClientStep::Done, DONE) => Action::Agrees(Vec::new()),
         (ClientStep::Refused(reason), _) => Action::Refuses(Vec::new(), reason),
-        _ => refuse("it ends the SASL exchange too early or too late"),
+        _ => refuse("the peer did not end the SASL exchange at the expected step"),
     }
 }
 
@@ -323,7 +323,9 @@ mod tests {
         let mut own = Party { role: ExchangeRole::HasPassword(client), packets: 0 };
         own.begin();
         take(&mut own, &leader[0]);
-        let Action::Refuses(last, reason) = take(&mut own, &refusal) else { panic!("it goes on") };
+        let Action::Refuses(last, reason) = take(&mut own, &refusal) else {
+            panic!("the exchange should have been refused")
+        };
         assert!(last.is_empty() && reason.contains("its log has the reason"), "{reason}");
         let mut long = Party { packets: PACKETS_MAX, ..verify("zk") };
         assert!(matches!(take(&mut long, &learner[0]), Action::Refuses(..)));

@@ -41,7 +41,8 @@ impl Hosts {
             [_, host, _] if !principal.contains('\\') => host,
             _ => {
                 return Err(format!(
-                    "the principal {} names no host; give that server one such as zkquorum/zk1@REALM",
+                    "the principal {} names no host; give that server a principal such as \
+                     zkquorum/zk1@REALM",
                     principal.escape_debug()
                 ));
             }
@@ -52,8 +53,8 @@ impl Hosts {
 
         let known: Vec<&str> = self.active.union(&self.proposed).map(String::as_str).collect();
         Err(format!(
-            "the principal {} is of no host in the server list, which has {}; give that server the \
-             principal of its host there",
+            "the principal {} does not match any member's host ({}); give that server a principal \
+             with its host name from the membership",
             principal.escape_debug(),
             known.join(", ")
         ))
@@ -97,11 +98,11 @@ mod tests {
             assert!(hosts.check(bad).is_err(), "{bad}");
         }
         let reason = hosts.check("bob/host1@R").unwrap_err();
-        assert!(reason.contains("the server list, which has 10.0.0.2, zk1; "), "{reason}");
+        assert!(reason.contains("any member's host (10.0.0.2, zk1); "), "{reason}");
         hosts.propose(&list(["zk1", "zk3"]));
-        assert_eq!(hosts.check("zkquorum/zk3@R"), Ok(()), "it joins");
-        assert_eq!(hosts.check("zkquorum/10.0.0.2@R"), Ok(()), "it has not left yet");
+        assert_eq!(hosts.check("zkquorum/zk3@R"), Ok(()), "a joining server is accepted");
+        assert_eq!(hosts.check("zkquorum/10.0.0.2@R"), Ok(()), "the server is still a member");
         hosts.activate(&list(["zk1", "zk3"]));
-        assert!(hosts.check("zkquorum/10.0.0.2@R").is_err(), "it has left");
+        assert!(hosts.check("zkquorum/10.0.0.2@R").is_err(), "the server has been removed");
     }
 }

@@ -444,7 +444,7 @@ impl Peers {
             self.flush_one(peer);
         }
         dirty.clear();
-        debug_assert!(self.dirty.is_empty(), "a flush makes nothing dirty");
+        debug_assert!(self.dirty.is_empty(), "flushing must not schedule another flush");
         self.dirty = dirty;
     }
 

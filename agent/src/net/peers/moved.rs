@@ -193,8 +193,8 @@ impl Peers {
             let (host, port_number) = endpoint;
             let port = socket_activation::name_of(port);
             log::error!(
-                "{BIND_FAILED} port={port} address={host}:{port_number} error=\"{reason}\" (it is tried \
-                 again every second)"
+                "{BIND_FAILED} port={port} address={host}:{port_number} error=\"{reason}\" \
+                 (retrying every second)"
             );
         }
         self.look_again_by(now_ms + RETRY_INTERVAL_MS);
@@ -209,7 +209,7 @@ impl Peers {
         let free = self.listeners.iter().position(|(_, listener)| listener.is_closed());
         let index = free.unwrap_or(self.listeners.len());
         if index >= LISTENERS_MAX {
-            return Err("too many places to listen".to_owned());
+            return Err("too many listening addresses".to_owned());
         }
 
         let mut bound = Listener::bind(address, None);

@@ -41,7 +41,7 @@ impl Output {
 
     /// Appends another queue, which must not have been partially sent.
     pub fn append(&mut self, mut other: Output) {
-        assert!(other.start == 0, "a part of it is sent already: {} bytes", other.start);
+        assert!(other.start == 0, "{} bytes of the appended queue were already sent", other.start);
         if self.len == 0 {
             *self = other;
         } else {

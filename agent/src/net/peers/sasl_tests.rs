@@ -74,10 +74,13 @@ fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
             dial(&mut local, &remote, port);
             until(&mut local, &mut remote, |local, _| local.saw(&Seen::Closed(DIALED)));
             let endpoint = remote.port(port);
-            let reason =
-                local.peers.why_unreachable(&endpoint).expect("it is remembered").to_string();
+            let reason = local
+                .peers
+                .why_unreachable(&endpoint)
+                .expect("the failure is recorded")
+                .to_string();
             assert!(
-                reason.contains("it refuses the password") && !reason.contains("wrong"),
+                reason.contains("rejected this server's password") && !reason.contains("wrong"),
                 "{reason}"
             );
             assert_eq!(remote.seen, [], "insists={insists} port={port:?}");
@@ -139,7 +142,7 @@ fn answer(remote: &mut Side, port: Port, bytes: &[u8]) -> Vec<u8> {
     let mut answer = Vec::new();
     let deadline = Instant::now() + PATIENCE;
     loop {
-        assert!(Instant::now() < deadline, "the connection stays");
+        assert!(Instant::now() < deadline, "the connection was not closed");
         remote.turn();
         let mut chunk = [0; 256];
         match outsider.read(&mut chunk) {
@@ -170,5 +173,5 @@ fn outsiders_are_closed_and_hold_nobody_up() {
     assert_eq!(remote.seen, []);
     let later_ms = clock::now().mono_ms + super::SILENCE_MS + 1;
     remote.peers.begin_turn(later_ms);
-    assert_eq!(remote.peers.count(), 0, "the silent one is closed");
+    assert_eq!(remote.peers.count(), 0, "the idle connection should have been closed");
 }

@@ -39,7 +39,8 @@ impl Secure {
     /// Returns `None` if TLS between servers is disabled.
     pub fn new(tls: Option<&QuorumTls>, wake: &Wake) -> Option<Box<Secure>> {
         let tls = tls?;
-        let in_use = InUse::between_servers(tls).expect("a server that starts opens its stores");
+        let in_use =
+            InUse::between_servers(tls).expect("the stores are loaded before the server starts");
         Some(Box::new(Secure {
             dials: tls.dials,
             accepts: tls.accepts,
@@ -61,16 +62,17 @@ pub(super) fn why_unexpected(link: &Link, first_bytes: &[u8]) -> Option<&'static
         return Some(reason);
     }
     exchange::is_in(first_bytes, link.port).then_some(
-            "it authenticates by SASL, and this server takes none; set quorum.auth.enableSasl=true here",
-        )
+        "the peer uses SASL, which is disabled on this server; set quorum.auth.enableSasl=true \
+         here",
+    )
 }
 
 /// Returns the reason for refusing a peer that starts a TLS handshake on a plaintext connection.
 pub(super) fn why_no_tls(stream: &Option<Stream>, first_bytes: &[u8]) -> Option<&'static str> {
     let is_plain = stream.as_ref().is_some_and(|stream| stream.sealed().is_none());
     (is_plain && first_bytes.first() == Some(&TLS_FIRST_BYTE)).then_some(
-        "it connects by TLS, and this server takes none; set portUnification=true here, and name the \
-         stores by ssl.quorum.keyStore.location and ssl.quorum.trustStore.location",
+        "the peer uses TLS, which is disabled on this server; set portUnification=true here, \
+         together with ssl.quorum.keyStore.location and ssl.quorum.trustStore.location",
     )
 }
 
@@ -106,7 +108,7 @@ impl Peers {
         let (Some(secure), Some(link)) = (&self.secure, self.links.get_mut(&peer)) else { return };
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
         let client = secure.certificates.in_use().client.as_ref();
-        let tls_stream = client.expect("certificates between servers have both ends").open(host);
+        let tls_stream = client.expect("quorum TLS always has a client configuration").open(host);
         match (tls_stream, &mut link.stream) {
             (Ok(tls_stream), Some(stream)) => stream.seal(Box::new(tls_stream)),
             (Err(error), _) => {
@@ -136,7 +138,7 @@ impl Peers {
                 Ok(Some(false)) => {
                     secure.certificates.in_use().server.stats().count_plain_text();
                     let reason = "it connects without TLS; set sslQuorum=true there, or \
-                               portUnification=true here until it has TLS";
+                                  portUnification=true here until it has TLS";
                     self.give_up(peer, reason);
                     return;
                 }
@@ -160,8 +162,8 @@ impl Peers {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             Ok(1..) => self.compute(peer),
             _ => {
-                let reason = "the connection ended during the TLS handshake; the other side's log may \
-                           have the reason, or it takes no TLS yet: set portUnification=true there";
+                let reason = "the connection ended during the TLS handshake; check the peer's log, \
+                              and set portUnification=true there if it does not accept TLS yet";
                 self.give_up(peer, reason);
             }
         }
@@ -177,7 +179,7 @@ impl Peers {
         };
         link.phase = Phase::Computing;
         if let Err(error) = secure.helpers.run(move || (peer, step())) {
-            self.give_up(peer, &format!("no thread can be started for its handshake: {error}"));
+            self.give_up(peer, &format!("cannot start a thread for the TLS handshake: {error}"));
         }
     }
 
@@ -308,7 +310,8 @@ fn peer_certificate(
     watcher: &mut Certificates,
 ) -> Result<Option<PeerCertificate>, String> {
     let Some(leaf) = stream.certificate() else { return Ok(None) };
-    let info = certificate::read(leaf).map_err(|error| format!("its certificate: {error}"))?;
+    let info = certificate::read(leaf)
+        .map_err(|error| format!("cannot read the peer's certificate: {error}"))?;
     watcher.watch_other(&info);
     let names = certificate::hosts_named(&info);
     let subject = match peer_address {

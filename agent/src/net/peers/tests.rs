@@ -128,7 +128,12 @@ impl Side {
 pub(super) fn until(local: &mut Side, remote: &mut Side, done: impl Fn(&Side, &Side) -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !done(local, remote) {
-        assert!(Instant::now() < deadline, "here {:?}, there {:?}", local.seen, remote.seen);
+        assert!(
+            Instant::now() < deadline,
+            "timed out: local {:?}, remote {:?}",
+            local.seen,
+            remote.seen
+        );
         local.turn();
         remote.turn();
     }
@@ -168,11 +173,11 @@ fn many_bytes_leave_in_parts_and_are_drained_once() {
     for _ in 0..3 {
         local.turn();
     }
-    assert!(!local.saw(&Seen::Drained(peer)), "the kernel cannot have taken all of it");
+    assert!(!local.saw(&Seen::Drained(peer)), "the data should not fit in the socket buffers");
     until(&mut local, &mut remote, |local, remote| {
         remote.bytes.len() >= sent.len() && local.saw(&Seen::Drained(peer))
     });
-    assert!(remote.bytes == sent, "the bytes that came are others");
+    assert!(remote.bytes == sent, "the received data differs from the sent data");
     assert_eq!(local.seen, [Seen::Connected(peer), Seen::Drained(peer)]);
     remote.peers.send(accepted, b"thanks");
     remote.turn();
@@ -248,7 +253,7 @@ fn the_first_address_that_answers_is_the_connection() {
     remote.until("accepting", |server| server.saw(&Seen::Accepted(accepted, ELECTION)));
     local.peers.send(peer, b"over the last one");
     until(&mut local, &mut remote, |_, remote| remote.bytes == b"over the last one");
-    assert_eq!(local.peers.count(), 1, "the other attempts are over");
+    assert_eq!(local.peers.count(), 1, "only one connection should remain");
 }
 
 #[test]
@@ -383,7 +388,11 @@ fn a_taken_port_stops_the_start_and_a_missing_address_need_not() {
     };
     assert_eq!(bound(vec![missing.clone(), free.clone()]), Some(vec![free.clone()]));
     assert_eq!(bound(vec![missing]), None, "a port needs one of its addresses");
-    assert_eq!(bound(vec![free, settings.election[0].clone()]), None, "another server is there");
+    assert_eq!(
+        bound(vec![free, settings.election[0].clone()]),
+        None,
+        "a port that is in use must cause an error"
+    );
 }
 
 /// Goal: a new listening address is resolved on a worker thread and then bound. An unknown host

@@ -228,7 +228,7 @@ fn a_bad_state_closes_the_connections() {
         ("passes no state", |_, kept| kept.state = None),
         ("the state has 1 connections", |_, kept| kept.connection = None),
         ("another data directory", |_, kept| edit(kept, |state| state.directory ^= 1)),
-        ("longer than they may be held", |_, kept| edit(kept, |it| it.conns[0].due_ms = 0)),
+        ("startup took longer than", |_, kept| edit(kept, |it| it.conns[0].due_ms = 0)),
         ("skipACL has changed", |server, _| server.configure("skipACL=yes")),
         ("superDigest has changed", |server, _| {
             server.configure("DigestAuthenticationProvider.superDigest=super:AAAA");
@@ -263,7 +263,7 @@ fn more_connections_than_open_files_are_closed() {
     server.wrap(&["prlimit", "--nofile=256"]);
     server.restart();
     assert!(conns.iter_mut().all(|conn| conn.receive_or_end().is_none()));
-    assert!(server.wait_line("start: not_adopted").contains("the limit of open files"));
+    assert!(server.wait_line("start: not_adopted").contains("the open file limit"));
     let mut again = Conn::reattach(server.address(), &conns[0].session, 40_000).expect("a session");
     again.stat("/");
 }

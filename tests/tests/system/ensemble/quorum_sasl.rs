@@ -78,7 +78,7 @@ fn members_need_no_certificates_to_connect_where_sasl_is_required() {
     let other = (leader + 1) % 3;
     std::fs::write(&file, jaas("another")).unwrap();
     servers.ensemble.respawn(other);
-    servers.wait_line(other, "it refuses the password");
+    servers.wait_line(other, "rejected this server's password");
     assert_eq!(servers.ensemble.mode(other), None);
 }
 
@@ -115,7 +115,7 @@ fn a_server_needs_the_password() {
     servers.ensemble.wait_serving(2);
     let refused = "wrong password: zk";
     servers.wait_line(2, refused);
-    servers.wait_line(0, "it refuses the password or the ticket that this server has for others");
+    servers.wait_line(0, "the peer rejected this server's password or ticket");
     std::thread::sleep(Duration::from_secs(3));
     assert_eq!(servers.ensemble.mode(0), None, "{}", servers.ensemble.output());
     let output = servers.ensemble.output();
@@ -178,7 +178,7 @@ fn a_ticket_must_name_a_member() {
         (
             "bob",
             "bob/host1",
-            "the principal bob/host1@EXAMPLE.TEST is of no host in the server list",
+            "the principal bob/host1@EXAMPLE.TEST does not match any member's host",
         ),
     ] {
         std::fs::write(file(0), tickets(&realm, keytab, principal)).unwrap();

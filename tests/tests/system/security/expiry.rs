@@ -159,9 +159,10 @@ fn refused_files_and_revoked_certificates_are_shown() {
     };
     let row = |name| figure(&ask(server.address(), "mntr"), name);
     assert!((0..=1).contains(&row("zk_tls_crl_days")), "the list is good for a day");
-    for (days, line, rows) in
-        [(None, "is not taken: it expired", [50, 1]), (Some(60), "certificates: renewed", [60, 0])]
-    {
+    for (days, line, rows) in [
+        (None, "was not loaded: it expired", [50, 1]),
+        (Some(60), "certificates: renewed", [60, 0]),
+    ] {
         renew(&files, days);
         server.signal("HUP");
         server.wait_line(line);
