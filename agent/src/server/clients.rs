@@ -105,9 +105,10 @@ impl ClientSide {
 
     /// How many connections this turn may accept.
     pub(super) fn accepts_max(&self) -> usize {
-        match self.table.ready_count() > CLIENTS_PER_TURN_MAX {
-            true => ACCEPTS_WHEN_BUSY_MAX,
-            false => ACCEPTS_PER_TURN_MAX,
+        if self.table.ready_count() > CLIENTS_PER_TURN_MAX {
+            ACCEPTS_WHEN_BUSY_MAX
+        } else {
+            ACCEPTS_PER_TURN_MAX
         }
     }
 
@@ -130,6 +131,7 @@ impl ClientSide {
         self.chance ^= self.chance >> 7;
         self.chance ^= self.chance << 17;
         let chance = (self.chance >> 11) as f64 / (1u64 << 53) as f64;
+
         let renewal = client_port::renews(frame);
         let admitted = self.throttle.admits(renewal, now_ms, chance);
         if !admitted {
@@ -143,8 +145,8 @@ impl ClientSide {
 
     pub(super) fn refuse_oversized(&mut self, slot: u32, length: i32, limit: usize) {
         let reason = format_args!(
-            "its request has {length} bytes, and jute.maxbuffer is {limit}; send less, or raise that \
-             on all servers and clients"
+            "its request has {length} bytes, and jute.maxbuffer is {limit}; send less, or raise \
+             that on all servers and clients"
         );
         self.table.note_refusal(slot, Cause::TooLarge, reason);
         self.table.slow_down(slot);
@@ -167,6 +169,8 @@ impl ClientSide {
     /// socket, they wait for the next start.
     pub(super) fn on_stopping(&mut self, registry: &Registry) {
         self.ports.leave(registry);
-        self.table.threads.iter_mut().for_each(|threads| threads.on_stopping());
+        if let Some(threads) = &mut self.table.threads {
+            threads.on_stopping();
+        }
     }
 }

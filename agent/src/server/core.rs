@@ -42,9 +42,10 @@ impl Core {
     }
 
     pub(super) fn deadline_ms(&self) -> i64 {
-        match self.is_after_stall() || self.wants_snapshot {
-            true => AT_ONCE,
-            false => self.replica.deadline(self.stepped),
+        if self.is_after_stall() || self.wants_snapshot {
+            AT_ONCE
+        } else {
+            self.replica.deadline(self.stepped)
         }
     }
 
@@ -75,7 +76,9 @@ impl Core {
     /// Called once a turn. A turn in which the network threads catch up does not count.
     pub(super) fn take_due(&mut self, now_ms: i64, threads_catch_up: impl FnOnce() -> bool) -> Due {
         if self.is_after_stall() {
-            self.stall_turns -= u32::from(!threads_catch_up());
+            if !threads_catch_up() {
+                self.stall_turns -= 1;
+            }
             Due::Nothing
         } else if std::mem::take(&mut self.wants_snapshot) {
             Due::Snapshot
@@ -89,10 +92,11 @@ impl Core {
     /// Whether the newest effects mean that the client's next request must wait.
     #[inline]
     pub(super) fn must_stop_reading(&self, conn: ConnId, seen: &mut usize) -> bool {
-        let new = &self.effects.list[*seen..];
+        let new_effects = &self.effects.list[*seen..];
         *seen = self.effects.list.len();
-        new.iter().any(|effect| {
-            matches!(effect, Effect::Pause { conn: c } | Effect::Close { conn: c } if *c == conn)
+        new_effects.iter().any(|effect| match effect {
+            Effect::Pause { conn: target } | Effect::Close { conn: target } => *target == conn,
+            _ => false,
         })
     }
 

@@ -17,6 +17,7 @@ impl Server {
             self.core.effects.list.clear();
         }
         self.send_lone_reply();
+
         let Server { disk, peers, manager, .. } = self;
         let ClientSide { table: clients, sasl, .. } = &mut self.clients;
         let Operators { info, meters, .. } = &mut self.operators;
@@ -86,25 +87,30 @@ impl Server {
     #[inline]
     fn send_lone_reply(&mut self) {
         let Effects { list, bytes } = &mut self.core.effects;
-        if let ([Effect::Send { conn, frames }], false) = (&list[..], self.appended) {
+        if !self.appended
+            && let [Effect::Send { conn, frames }] = &list[..]
+        {
             self.clients.table.send_now(conn.0, &bytes[frames.clone()]);
             list.clear();
         }
     }
 }
 
-fn on_serving(on: bool, info: &mut Info, now_ms: i64) {
-    log::info!("server: serves={on}");
+fn on_serving(is_serving: bool, info: &mut Info, now_ms: i64) {
+    log::info!("server: serves={is_serving}");
     if let Some(ensemble) = &mut info.ensemble {
-        (ensemble.since_ms, ensemble.proposals) = (now_ms, Sizes::default());
+        ensemble.since_ms = now_ms;
+        ensemble.proposals = Sizes::default();
     }
 }
 
 fn on_repaired(info: &mut Info, disk: &Disk) {
-    info.ensemble.iter_mut().for_each(|info| info.repairs += 1);
+    if let Some(ensemble) = &mut info.ensemble {
+        ensemble.repairs += 1;
+    }
     // An earlier process may have moved the files.
-    let folder = disk.aside.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
-    log::warn!("{REPAIR_DONE} folder={}", folder.display());
+    let directory = disk.aside.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
+    log::warn!("{REPAIR_DONE} folder={}", directory.display());
 }
 
 fn log_line(level: Level, line: &str) {

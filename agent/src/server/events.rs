@@ -19,7 +19,7 @@ use crate::net::{Item, PeerEvent};
 /// Bytes of effects after which they are carried out within a client's batch.
 const EFFECT_BYTES_MAX: usize = 256 << 10;
 /// Bytes of requests whose znodes are prefetched together. Many more would push the first out of the cache.
-const WARMED_BYTES: usize = 2 << 10;
+const PREFETCH_BYTES: usize = 2 << 10;
 /// How often in a turn the core may refill a drained connection.
 const REFILLS_PER_TURN: usize = 8;
 
@@ -77,13 +77,16 @@ impl Server {
         if let Err(error) = peers.begin_turn(&mut self.disk, self.now.mono_ms) {
             self.end = Some(End::DiskFailed(error));
         }
-        let held = self.peers_are_held();
-        while let Some(peer_event) = self.peers.as_mut().and_then(|peers| peers.links.next(held)) {
+
+        let paused = self.peers_are_held();
+        while let Some(peer_event) = self.peers.as_mut().and_then(|peers| peers.links.next(paused))
+        {
             let event = match &peer_event {
-                PeerEvent::Certified(peer, shown) => {
-                    let (subject, names) = (shown.subject.as_str(), &shown.names[..]);
-                    Event::PeerCertified { peer: *peer, subject, names }
-                }
+                PeerEvent::Certified(peer, certificate) => Event::PeerCertified {
+                    peer: *peer,
+                    subject: certificate.subject.as_str(),
+                    names: &certificate.names[..],
+                },
                 PeerEvent::Accepted(peer, port) => Event::PeerAccepted { peer: *peer, port: *port },
                 PeerEvent::Connected(peer) => Event::PeerConnected { peer: *peer },
                 PeerEvent::Bytes(peer, bytes) => Event::PeerBytes { peer: *peer, bytes },
@@ -112,17 +115,24 @@ impl Server {
     }
 
     pub(super) fn accept_clients(&mut self) {
-        let (now, is_open) = (self.now, !self.manager.is_stopping());
-        if let Some(peers) = self.peers.as_mut().filter(|_| is_open) {
-            let (ports, info) = (&mut self.clients.ports, &mut self.operators.info);
-            peers.move_client_port(ports, info, self.poll.registry(), now.mono_ms);
+        let now = self.now;
+        let is_open = !self.manager.is_stopping();
+        if is_open && let Some(peers) = &mut self.peers {
+            peers.move_client_port(
+                &mut self.clients.ports,
+                &mut self.operators.info,
+                self.poll.registry(),
+                now.mono_ms,
+            );
         }
-        let (mut count, count_max) = (0, self.clients.accepts_max());
+
+        let count_max = self.clients.accepts_max();
+        let mut count = 0;
         while is_open && self.clients.ports.have_work(now.mono_ms) && count < count_max {
             count += 1;
             match self.clients.ports.accept(now.mono_ms) {
                 Ok(None) => break,
-                Err(e) => log::warn!("net: accept_failed error={e}"),
+                Err(error) => log::warn!("net: accept_failed error={error}"),
                 Ok(Some(arrival)) => {
                     let peer = arrival.1.ip();
                     if let Some(slot) = self.clients.admit(arrival, self.poll.registry(), now) {
@@ -135,6 +145,7 @@ impl Server {
                 }
             }
         }
+
         self.open_clients();
         self.clients.table.ready_parting(count);
         self.clients.table.expire(now.mono_ms);
@@ -144,7 +155,8 @@ impl Server {
     pub(super) fn open_clients(&mut self) {
         self.clients.shake_hands(self.now.mono_ms);
         while let Some(opened) = self.clients.table.next_opened() {
-            let (conn, certificate) = (ConnId(opened.slot), opened.certificate.as_deref());
+            let conn = ConnId(opened.slot);
+            let certificate = opened.certificate.as_deref();
             self.step(Event::ClientOpened { conn, peer: opened.peer, certificate });
         }
     }
@@ -153,28 +165,27 @@ impl Server {
         let mut ready = self.clients.table.ready_count();
         let mut batches = std::mem::take(&mut self.clients.batches);
         // After a stall only a limited number of turns is left to read all clients.
-        let mut share = if self.core.is_after_stall() {
+        let mut budget = if self.core.is_after_stall() {
             usize::MAX
         } else {
             CLIENTS_PER_TURN_MAX * HANDED_OFF_PER_CLIENT
         };
-        while ready > 0 && share > 0 && self.may_serve() {
+
+        while ready > 0 && budget > 0 && self.may_serve() {
             // Read several clients first, so that the core can prefetch their znodes together.
             let mut bytes = 0;
-            while ready > 0 && batches.len() < BATCHES_MAX && bytes < WARMED_BYTES {
+            while ready > 0 && batches.len() < BATCHES_MAX && bytes < PREFETCH_BYTES {
                 ready -= 1;
                 let Some(slot) = self.clients.table.pop_ready() else { break };
                 let Some(batch) = self.clients.table.receive(slot) else { continue };
                 bytes += batch.requests().map_or(0, <[u8]>::len);
                 batches.push((slot, batch));
             }
+
             self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
             for (slot, batch) in batches.drain(..) {
-                share = share.saturating_sub(if batch.is_handed_off {
-                    1
-                } else {
-                    HANDED_OFF_PER_CLIENT
-                });
+                let cost = if batch.is_handed_off { 1 } else { HANDED_OFF_PER_CLIENT };
+                budget = budget.saturating_sub(cost);
                 self.serve_client(slot, batch);
             }
         }
@@ -185,12 +196,13 @@ impl Server {
     fn serve_client(&mut self, slot: u32, mut batch: Batch) {
         let conn = ConnId(slot);
         let length_max = self.clients.table.limits().request_bytes_max;
-        let mut seen = 0;
+        let mut effects_seen = 0;
         while self.clients.table.is_served(slot) && batch.frames() < REQUESTS_PER_TURN_MAX {
-            let (first, mut request) = (batch.is_first(), None);
+            let is_first = batch.is_first();
+            let mut request = None;
             let event = match batch.next(length_max) {
                 Item::Frame(frame) => {
-                    let refused = if first {
+                    let refused = if is_first {
                         !self.clients.admits_handshake(slot, frame, self.now.mono_ms)
                     } else {
                         !self.clients.table.admits_large(slot, frame.len())
@@ -199,7 +211,9 @@ impl Server {
                         batch.ended = true;
                         break;
                     }
-                    request = (!first).then_some(frame);
+                    if !is_first {
+                        request = Some(frame);
+                    }
                     Event::ClientRequest { conn, frame }
                 }
                 Item::Oversized(head, length) => {
@@ -215,13 +229,14 @@ impl Server {
                     self.serve_word(slot, word, mask);
                     break;
                 }
-                Item::Refused(why) => {
-                    self.clients.table.refuse_stream(slot, why, first);
+                Item::Refused(reason) => {
+                    self.clients.table.refuse_stream(slot, reason, is_first);
                     batch.ended = true;
                     break;
                 }
             };
             self.core.step(self.now, event);
+
             let is_large = self.core.effects.bytes.len() > EFFECT_BYTES_MAX;
             if let Some(frame) = request
                 && self.operators.meters.traffic.count(frame) | is_large
@@ -236,12 +251,13 @@ impl Server {
             }
             if is_large {
                 self.carry_out();
-                seen = 0;
+                effects_seen = 0;
             }
-            if self.core.must_stop_reading(conn, &mut seen) {
+            if self.core.must_stop_reading(conn, &mut effects_seen) {
                 break;
             }
         }
+
         self.carry_out();
         self.operators.meters.frames += batch.frames() as u64;
         self.clients.table.finish(slot, batch);
@@ -251,8 +267,11 @@ impl Server {
     pub(super) fn release_closed_clients(&mut self) {
         while let Some((slot, lost)) = self.clients.table.pop_gone() {
             // If the session expires, only this line says whose it was.
-            let status = self.core.replica.conn_status(ConnId(slot)).filter(|it| it.session != 0);
-            if let Some((peer, ConnStatus { session, timeout_ms, .. })) = lost.zip(status) {
+            let status = self.core.replica.conn_status(ConnId(slot));
+            if let Some(peer) = lost
+                && let Some(ConnStatus { session, timeout_ms, .. }) = status
+                && session != 0
+            {
                 log::info!(
                     "net: client_lost peer={peer} session={session:#x} timeout_ms={timeout_ms}"
                 );

@@ -125,10 +125,11 @@ pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
 
 /// The line of `systemctl status`, and whether the server lacks a quorum. `scarce`: the share of
 /// the memory limit that is used, if it is high.
-pub(super) fn status_line(view: &View<'_>, scarce: Option<u64>) -> (String, bool) {
+pub(super) fn status_line(view: &View<'_>, memory_percent: Option<u64>) -> (String, bool) {
     let View { core, clients, info, peers, now, .. } = view;
-    let (status, role) = (core.status(), core.role());
-    let apart = matches!(role, ServerRole::Looking | ServerRole::ReadOnly);
+    let status = core.status();
+    let role = core.role();
+    let lacks_quorum = matches!(role, ServerRole::Looking | ServerRole::ReadOnly);
     let role = match &info.ensemble {
         None => "Standalone".to_owned(),
         Some(info) => {
@@ -136,25 +137,32 @@ pub(super) fn status_line(view: &View<'_>, scarce: Option<u64>) -> (String, bool
             format!("Server {} {role}", info.me)
         }
     };
+
     let zxid = status.zxid;
-    let line = if apart {
-        let both = info.ensemble.as_ref().zip(*peers);
-        let away = both.map(|(info, peers)| info.unreachable(core, peers)).unwrap_or_default();
-        format!("{role}: {away}; zxid {zxid}")
+    let line = if lacks_quorum {
+        let unreachable = match (&info.ensemble, *peers) {
+            (Some(ensemble), Some(peers)) => ensemble.unreachable(core, peers),
+            _ => String::new(),
+        };
+        format!("{role}: {unreachable}; zxid {zxid}")
     } else {
-        let (sessions, znodes, count) = (status.sessions, status.znodes, clients.count());
-        let address = info.address;
         format!(
-            "{role}, zxid {zxid}, {sessions} sessions, {znodes} znodes; {count} connections on \
-                 {address}"
+            "{role}, zxid {zxid}, {} sessions, {} znodes; {} connections on {}",
+            status.sessions,
+            status.znodes,
+            clients.count(),
+            info.address
         )
     };
-    let scarce = scarce.map(|percent| format!("MEMORY {percent} % of the limit"));
-    let scarce = scarce.or_else(|| tree_warning(core));
-    let trouble = core.trouble().map(|(kind, why)| match kind {
-        Trouble::Repairing => format!("REPAIRING: {why}"),
-        Trouble::Diverged | Trouble::WrongTree => format!("DIVERGED: {why}"),
+
+    let memory_warning = match memory_percent {
+        Some(percent) => Some(format!("MEMORY {percent} % of the limit")),
+        None => tree_warning(core),
+    };
+    let trouble = core.trouble().map(|(kind, reason)| match kind {
+        Trouble::Repairing => format!("REPAIRING: {reason}"),
+        Trouble::Diverged | Trouble::WrongTree => format!("DIVERGED: {reason}"),
     });
-    let warnings = trouble.into_iter().chain(scarce).chain(info.secured.warning(*now));
-    (warnings.map(|warning| warning + ". ").collect::<String>() + &line, apart)
+    let warnings = [trouble, memory_warning, info.secured.warning(*now)].into_iter().flatten();
+    (warnings.map(|warning| warning + ". ").collect::<String>() + &line, lacks_quorum)
 }

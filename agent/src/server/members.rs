@@ -18,7 +18,7 @@ use crate::net::{Listener, Peers};
 use crate::server::LISTENER;
 
 /// Time between two attempts to listen for clients, or to write a file, in ms.
-const PAUSE_MS: i64 = 1000;
+const RETRY_INTERVAL_MS: i64 = 1000;
 
 /// This server's files and client port in an ensemble that can be reconfigured.
 #[derive(Debug)]
@@ -84,13 +84,13 @@ impl Membership {
                 if !waited {
                     log::error!(
                         "disk: waits_for_room for=proposed_configuration version={:x} \
-                         error=\"{error}\" (this server acknowledges nothing until it is written; free \
-                         some space)",
+                         error=\"{error}\" (this server acknowledges nothing until it is written; \
+                         free some space)",
                         members.version
                     );
                 }
                 self.unproposed = Some(members.clone());
-                self.write_at_ms = now_ms + PAUSE_MS;
+                self.write_at_ms = now_ms + RETRY_INTERVAL_MS;
                 Ok(false)
             }
             Err(error) => Err(error.to_string()),
@@ -124,28 +124,34 @@ impl Membership {
     }
 
     /// Saves the configuration in force. `again`: an earlier failure has been logged.
-    fn write(&mut self, members: &Members, now_ms: i64, again: bool) {
+    fn write(&mut self, members: &Members, now_ms: i64, is_retry: bool) {
         let Some(files) = &mut self.files else { return };
         let version = members.version;
         match files.activate(members) {
-            Ok(()) if again => log::info!("server: configuration_written version={version:x}"),
+            Ok(()) if is_retry => log::info!("server: configuration_written version={version:x}"),
             Ok(()) => {}
             Err(error) => {
-                if !again {
+                if !is_retry {
                     log::error!(
-                        "server: configuration_not_written version={version:x} {error} (it is tried \
-                         again every second)"
+                        "server: configuration_not_written version={version:x} {error} (it is \
+                         tried again every second)"
                     );
                 }
                 self.unwritten = Some(members.clone());
-                self.write_at_ms = now_ms + PAUSE_MS;
+                self.write_at_ms = now_ms + RETRY_INTERVAL_MS;
             }
         }
     }
 
     /// Saves the configuration in force, and starts to move this server's ports.
-    pub fn activate(&mut self, members: &Members, kept: bool, info: &mut Info, peers: &mut Peers) {
-        if kept {
+    pub fn activate(
+        &mut self,
+        members: &Members,
+        should_save: bool,
+        info: &mut Info,
+        peers: &mut Peers,
+    ) {
+        if should_save {
             self.unwritten = None;
             // Another attempt is due at once.
             self.write(members, 0, false);
@@ -153,17 +159,20 @@ impl Membership {
         if let Some(info) = &mut info.ensemble {
             info.set_members(members);
         }
-        let own = members.servers.get(&self.me).filter(|_| self.moves_ports);
         peers.know_members(members, true);
-        if let Some(own) = own {
-            peers.listen_at(&own.election, &own.quorum);
+
+        if !self.moves_ports {
+            return;
         }
-        let Some(place) = own.and(members.clients.get(&self.me)) else { return };
-        let place = (place.host.clone(), place.port);
+        let Some(own) = members.servers.get(&self.me) else { return };
+        peers.listen_at(&own.election, &own.quorum);
+
+        let Some(client) = members.clients.get(&self.me) else { return };
+        let endpoint = (client.host.clone(), client.port);
         self.asked = members.version;
-        if let Some(addresses) = resolver::literals(std::slice::from_ref(&place)) {
+        if let Some(addresses) = resolver::literals(std::slice::from_ref(&endpoint)) {
             self.client = addresses.first().map(|address| (*address, i64::MIN));
-        } else if let Err(error) = self.resolver.ask(members.version, place) {
+        } else if let Err(error) = self.resolver.ask(members.version, endpoint) {
             log::error!("{CLIENT_PORT_REFUSED} error=\"{error}\"");
         }
     }
@@ -185,9 +194,10 @@ impl Membership {
 
     /// When listening or writing is tried again, if it is.
     pub fn deadline_ms(&self) -> Option<i64> {
-        let waits = self.unproposed.is_some() || self.unwritten.is_some();
-        let client = self.client.map(|(_, due_ms)| due_ms);
-        client.into_iter().chain(waits.then_some(self.write_at_ms)).min()
+        let has_unsaved = self.unproposed.is_some() || self.unwritten.is_some();
+        let write_ms = has_unsaved.then_some(self.write_at_ms);
+        let bind_ms = self.client.map(|(_, due_ms)| due_ms);
+        [bind_ms, write_ms].into_iter().flatten().min()
     }
 
     /// Moves the client port to the address in this server's line. True when the listener has changed.
@@ -196,39 +206,43 @@ impl Membership {
         now_ms: i64,
         listener: &mut Listener,
         info: &mut Info,
-        to: &Registry,
+        registry: &Registry,
     ) -> bool {
         self.take_found();
-        let Some((wanted, _)) = self.client.filter(|(_, due_ms)| *due_ms <= now_ms) else {
+        let Some((target, _)) = self.client.filter(|(_, due_ms)| *due_ms <= now_ms) else {
             return false;
         };
         // 0.0.0.0 and [::] count as the same address.
-        let wanted = match wanted.ip().is_unspecified() {
-            true => SocketAddr::new(std::net::Ipv6Addr::UNSPECIFIED.into(), wanted.port()),
-            false => wanted,
+        let target = if target.ip().is_unspecified() {
+            SocketAddr::new(std::net::Ipv6Addr::UNSPECIFIED.into(), target.port())
+        } else {
+            target
         };
         self.client = None;
-        let here = listener.address();
-        let everywhere = here.ip().is_unspecified() && wanted.ip().is_unspecified();
-        if !listener.is_closed() && (here == wanted || (everywhere && here.port() == wanted.port()))
+
+        let current = listener.address();
+        let both_wildcards = current.ip().is_unspecified() && target.ip().is_unspecified();
+        if !listener.is_closed()
+            && (current == target || (both_wildcards && current.port() == target.port()))
         {
             return false;
         }
         if listener.is_passed() {
-            log::warn!("{SOCKET_DIFFERS} name=client address={here} settings={wanted}");
+            log::warn!("{SOCKET_DIFFERS} name=client address={current} settings={target}");
             return false;
         }
+
         let moved = listener
-            .move_to(wanted, self.backlog, to)
-            .and_then(|()| to.register(listener.source(), LISTENER, Interest::READABLE));
+            .move_to(target, self.backlog, registry)
+            .and_then(|()| registry.register(listener.source(), LISTENER, Interest::READABLE));
         match moved {
             Ok(()) => {
                 info.address = listener.address();
                 log::info!("server: listening address={}", info.address);
             }
             Err(error) => {
-                log::error!("{CLIENT_PORT_REFUSED} address={wanted} error=\"{error}\"");
-                self.client = Some((wanted, now_ms + PAUSE_MS));
+                log::error!("{CLIENT_PORT_REFUSED} address={target} error=\"{error}\"");
+                self.client = Some((target, now_ms + RETRY_INTERVAL_MS));
             }
         }
         true
@@ -254,7 +268,7 @@ mod tests {
 
     /// Lets every write of a file find no free space: its temporary file is a link to `/dev/full`,
     /// which answers ENOSPC.
-    fn without_room(dir: &Path, name: &str, test: impl FnOnce()) {
+    fn with_full_disk(dir: &Path, name: &str, test: impl FnOnce()) {
         let temporary = dir.join(format!("tmp-{name}"));
         std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();
         test();
@@ -265,15 +279,16 @@ mod tests {
     fn a_proposed_configuration_waits_for_room() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
-        let (mut here, next) = (membership(dir), Members::parse(NEXT).unwrap());
-        without_room(dir, "zoo.cfg.dynamic.next", || {
-            assert_eq!(here.propose(&next, 0), Ok(false));
-            assert_eq!(here.deadline_ms(), Some(PAUSE_MS));
-            assert_eq!(here.write_again(PAUSE_MS), Ok(false));
+        let mut updater = membership(dir);
+        let next = Members::parse(NEXT).unwrap();
+        with_full_disk(dir, "zoo.cfg.dynamic.next", || {
+            assert_eq!(updater.propose(&next, 0), Ok(false));
+            assert_eq!(updater.deadline_ms(), Some(RETRY_INTERVAL_MS));
+            assert_eq!(updater.write_again(RETRY_INTERVAL_MS), Ok(false));
         });
-        assert_eq!(here.write_again(PAUSE_MS), Ok(false), "it is tried once a second");
-        assert_eq!(here.write_again(2 * PAUSE_MS), Ok(true));
-        assert_eq!(here.deadline_ms(), None);
+        assert_eq!(updater.write_again(RETRY_INTERVAL_MS), Ok(false), "it is tried once a second");
+        assert_eq!(updater.write_again(2 * RETRY_INTERVAL_MS), Ok(true));
+        assert_eq!(updater.deadline_ms(), None);
         let text = std::fs::read_to_string(dir.join("zoo.cfg.dynamic.next")).unwrap();
         assert!(text.ends_with("version=100000005"), "{text}");
     }
@@ -282,13 +297,14 @@ mod tests {
     fn a_configuration_in_force_is_written_once_that_is_possible() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
-        let (mut here, next) = (membership(dir), Members::parse(NEXT).unwrap());
-        without_room(dir, "zoo.cfg.dynamic.100000005", || here.write(&next, 0, false));
+        let mut updater = membership(dir);
+        let next = Members::parse(NEXT).unwrap();
+        with_full_disk(dir, "zoo.cfg.dynamic.100000005", || updater.write(&next, 0, false));
         assert!(!dir.join("zoo.cfg.dynamic.100000005").exists());
         let settings = || std::fs::read_to_string(dir.join("zoo.cfg")).unwrap();
         assert!(!settings().contains("dynamic"));
-        assert_eq!(here.write_again(PAUSE_MS), Ok(false));
-        assert_eq!(here.deadline_ms(), None);
+        assert_eq!(updater.write_again(RETRY_INTERVAL_MS), Ok(false));
+        assert_eq!(updater.deadline_ms(), None);
         assert!(settings().contains("zoo.cfg.dynamic.100000005"), "{}", settings());
     }
 }

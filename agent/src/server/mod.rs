@@ -109,7 +109,6 @@ impl Server {
     ) -> io::Result<Server> {
         clients.ports.register(poll.registry(), LISTENER, SECURE)?;
         manager.register(poll.registry())?;
-        let (now, appended, end) = (clock::now(), false, None);
         Ok(Server {
             poll,
             core,
@@ -120,9 +119,9 @@ impl Server {
             manager,
             reloader,
             operators,
-            now,
-            appended,
-            end,
+            now: clock::now(),
+            appended: false,
+            end: None,
         })
     }
 
@@ -142,6 +141,7 @@ impl Server {
         self.take_disk_reports();
         self.take_reloaded();
         self.disk.purge_if_due(self.now.mono_ms);
+
         self.serve_peers();
         if self.may_serve() {
             self.clients.table.take_reports();
@@ -150,11 +150,13 @@ impl Server {
         self.serve_clients();
         self.release_closed_clients();
         self.report_unread_clients();
+
         self.pass_time();
         self.stop_if_due();
         self.begin_snapshot_if_due();
         self.slice_snapshot();
         self.authenticate_clients();
+
         self.disk.submit();
         self.appended = false;
         // A few replies go before the packets for other servers, which saves latency. Many would
@@ -165,6 +167,7 @@ impl Server {
         self.flush_peers();
         self.clients.table.flush_dirty();
         self.clients.table.check_budget(self.now.mono_ms);
+
         self.notify_manager();
         self.operators.meters.end_turn(&mut self.core.replica, &self.clients.table, self.now);
         self.answer_query();
@@ -180,7 +183,8 @@ impl Server {
     /// Closes the ports for HTTP, the network threads and the log, in this order.
     pub fn close(self) {
         let systemd = self.manager.release_signals();
-        drop((self.operators, self.clients.table.threads));
+        drop(self.operators);
+        drop(self.clients.table.threads);
         systemd.closing();
         drop(self.disk);
         // Freeing a million znodes one by one would only delay the end.
@@ -188,7 +192,8 @@ impl Server {
     }
 
     fn poll(&mut self, events: &mut Events) -> io::Result<()> {
-        let wait_ms = Some(self.wait_ms()).filter(|ms| *ms > 0 && self.may_sleep()).unwrap_or(0);
+        let timeout_ms = self.wait_ms();
+        let wait_ms = if timeout_ms > 0 && self.may_sleep() { timeout_ms } else { 0 };
         let due_ms = self.now.mono_ms + wait_ms;
         let polled = self.poll.poll(events, Some(Duration::from_millis(wait_ms as u64)));
         // For example after SIGSTOP; no socket has been polled yet.
@@ -199,6 +204,7 @@ impl Server {
         } else {
             polled?;
         }
+
         (self.now, self.operators.meters.began_us) = clock::now_and_us();
         let late_ms = self.now.mono_ms - due_ms;
         self.clients.on_woken(late_ms > STALL_MS, self.now.mono_ms);
@@ -207,6 +213,7 @@ impl Server {
             self.operators.meters.stall_ms.add(late_ms);
             self.core.on_stall();
         }
+
         for event in events.iter() {
             match event.token() {
                 SIGNALS => self.take_signals(),
@@ -219,6 +226,7 @@ impl Server {
                 _ => self.clients.on_event(event),
             }
         }
+
         if self.manager.signals_failed() {
             self.take_signals();
         }
@@ -235,14 +243,15 @@ impl Server {
         if clients_ms <= now_ms || self.disk.snapshots.wanted_bytes() > 0 {
             return 0;
         }
-        let held = self.peers_are_held();
+
+        let paused = self.peers_are_held();
         let due_ms = clients_ms
             .min(self.core.deadline_ms())
-            .min(self.peers.as_ref().map_or(NEVER, |peers| peers.deadline_ms(now_ms, held)))
+            .min(self.peers.as_ref().map_or(NEVER, |peers| peers.deadline_ms(now_ms, paused)))
             .min(self.manager.deadline_ms())
             .min(self.manager.stopping_ms().map_or(NEVER, |since_ms| {
-                let ends = [FLUSH_MS, SETTLE_MS, STOP_MS].map(|ms| since_ms + ms);
-                ends.into_iter().find(|at_ms| *at_ms > now_ms).unwrap_or(AT_ONCE)
+                let deadlines = [FLUSH_MS, SETTLE_MS, STOP_MS].map(|ms| since_ms + ms);
+                deadlines.into_iter().find(|at_ms| *at_ms > now_ms).unwrap_or(AT_ONCE)
             }))
             .min(self.operators.deadline_ms());
         due_ms.clamp(now_ms, now_ms + POLL_MS_MAX) - now_ms
@@ -256,10 +265,11 @@ impl Server {
     }
 
     fn has_read_all(&self) -> bool {
-        let (now_ms, held) = (self.now.mono_ms, self.peers_are_held());
+        let now_ms = self.now.mono_ms;
+        let paused = self.peers_are_held();
         self.clients.table.ready_count() == 0
             && !self.clients.threads_catch_up(now_ms)
-            && !self.peers.as_ref().is_some_and(|peers| peers.links.has_work(now_ms, held))
+            && !self.peers.as_ref().is_some_and(|peers| peers.links.has_work(now_ms, paused))
     }
 
     /// While the log or the leader is far behind, no client is served: its requests would only wait.
@@ -292,12 +302,14 @@ impl Server {
     /// Whether everything appended is durable, every reply is sent, and the followers can elect
     /// another leader; or whether the time for that is over.
     fn is_finished(&self) -> bool {
-        let for_ms = self.manager.stopping_ms().map_or(0, |since_ms| self.now.mono_ms - since_ms);
-        let (replica, hands_over) = (&self.core.replica, self.manager.hands_over());
-        let is_sent = !self.clients.table.has_output() || (hands_over && for_ms >= FLUSH_MS);
-        let is_settled = !hands_over || replica.is_settled() || for_ms >= SETTLE_MS;
+        let elapsed_ms =
+            self.manager.stopping_ms().map_or(0, |since_ms| self.now.mono_ms - since_ms);
+        let replica = &self.core.replica;
+        let hands_over = self.manager.hands_over();
+        let is_sent = !self.clients.table.has_output() || (hands_over && elapsed_ms >= FLUSH_MS);
+        let is_settled = !hands_over || replica.is_settled() || elapsed_ms >= SETTLE_MS;
         (self.disk.queued_bytes() == 0 && is_sent && is_settled && replica.is_idle())
-            || for_ms >= STOP_MS
+            || elapsed_ms >= STOP_MS
     }
 
     /// Ends a stopping server when it is finished, or its time is over.
@@ -308,12 +320,15 @@ impl Server {
             self.take_disk_reports();
             self.clients.table.flush_dirty();
         }
+
         if self.end.is_none() && self.is_finished() {
             let hands_over = self.manager.hands_over();
             self.step(if hands_over { Event::HandingOver } else { Event::Stopped });
             self.flush_peers();
             self.clients.table.flush_all();
-            self.peers.iter_mut().for_each(PeerSide::close);
+            if let Some(peers) = &mut self.peers {
+                peers.close();
+            }
             if hands_over {
                 self.hand_over(stopping_ms);
                 self.clients.table.flush_all();

@@ -78,8 +78,8 @@ impl Server {
     }
 
     fn reload(&mut self) {
-        if let Err(why) = self.reloader.begin(&self.manager.systemd) {
-            self.end_reload(&Err(why));
+        if let Err(error) = self.reloader.begin(&self.manager.systemd) {
+            self.end_reload(&Err(error));
         }
     }
 
@@ -98,8 +98,10 @@ impl Server {
             self.step(Event::FileRead { members: &ensemble.members });
             self.on_list_read();
         }
-        let (hold_ms, logs_authors) = (new.core.hold_ms, new.core.logs_authors);
-        self.step(Event::SettingsRead { hold_ms, logs_authors });
+        self.step(Event::SettingsRead {
+            hold_ms: new.core.hold_ms,
+            logs_authors: new.core.logs_authors,
+        });
         self.disk.limit_history(new.disk.history);
         self.memory.tree_percent = new.tree_memory_percent;
         self.operators.reload(&new, &mut changes);
@@ -129,6 +131,7 @@ impl Server {
         if self.peers.as_mut().is_some_and(|peers| peers.take_moved()) {
             self.keep_sockets();
         }
+
         if self.memory.is_due(now_ms) {
             self.fit_memory();
         }
@@ -139,6 +142,7 @@ impl Server {
             self.core.shrink();
             heap::trim();
         }
+
         let stuck_ms = || Some(self.disk.busy_ms()).filter(|busy_ms| *busy_ms > STUCK_MS);
         self.manager.systemd.after_turn(now_ms, stuck_ms);
         self.notify_status();
@@ -151,7 +155,8 @@ impl Server {
 
     /// Reads the memory limit, and applies the bounds that can change while the server runs.
     fn fit_memory(&mut self) {
-        let (bounds, config) = (self.memory.read(), self.core.replica.config());
+        let bounds = self.memory.read();
+        let config = self.core.replica.config();
         self.clients.table.bound(bounds.output_bytes, bounds.input_bytes);
         self.clients.table.bound_sockets(self.memory.socket_bounds());
         if let Some(peers) = &mut self.peers {
@@ -168,8 +173,8 @@ impl Server {
         if self.manager.is_stopping() || !self.manager.systemd.wants_status(self.now.mono_ms) {
             return;
         }
-        let scarce = self.memory.scarce();
-        let (line, lacks_quorum) = status_line(&self.view(), scarce);
+        let memory_percent = self.memory.scarce();
+        let (line, lacks_quorum) = status_line(&self.view(), memory_percent);
         self.manager.systemd.status(&line);
         if lacks_quorum {
             self.manager.systemd.status_is_bad(self.now.mono_ms);
@@ -191,10 +196,12 @@ impl Server {
             return;
         }
         let Some(query) = self.operators.next_query(self.now.mono_ms) else { return };
-        let (began_us, mut view) = (clock::mono_us(), self.view());
+        let began_us = clock::mono_us();
+        let mut view = self.view();
         query(&mut view);
         let order = view.order;
         self.operators.meters.admin_us.add(clock::mono_us() - began_us);
+
         match order {
             None => {}
             Some(Order::Snapshot) => self.step(Event::SnapshotWanted),
@@ -216,6 +223,7 @@ impl Server {
                     return;
                 };
                 self.clients.table.set_internal(slot);
+
                 let conn = ConnId(slot);
                 let certificate = caller.certificate.as_deref();
                 self.step(Event::ClientOpened { conn, peer: caller.address.ip(), certificate });
@@ -232,11 +240,15 @@ impl Server {
     /// Disconnects all clients of a standalone server, and goes on from another state.
     fn restore(&mut self, state: Recovered) {
         self.open_clients();
-        (0..self.clients.table.slots()).for_each(|slot| self.clients.table.drop_now(slot));
+        for slot in 0..self.clients.table.slots() {
+            self.clients.table.drop_now(slot);
+        }
         self.release_closed_clients();
         if !self.disk.restore(state.tree.last_zxid()) {
-            return self.take_disk_reports();
+            self.take_disk_reports();
+            return;
         }
+
         self.now = clock::now();
         self.core.replace(state, self.now);
         self.operators.meters.snapshots.newest = None;

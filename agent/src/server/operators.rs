@@ -53,7 +53,9 @@ impl Operators {
     /// Applies what can change at run time, and adds a line for each difference to `changes`.
     pub(super) fn reload(&mut self, new: &Settings, changes: &mut Vec<String>) {
         self.whitelist = new.whitelist;
-        changes.extend(self.port.iter().flat_map(|port| port.reload(new)));
+        if let Some(port) = &self.port {
+            changes.extend(port.reload(new));
+        }
     }
 
     /// Takes a request as a sample if one is due, and keeps it if the turn has made it slow.
@@ -69,13 +71,15 @@ impl Operators {
         let meters = &mut self.meters;
         meters.traffic.sample(frame, client_of(conn, core, clients), core.tree());
         meters.long_lists.look(frame, core.tree(), now.mono_ms);
-        let (took_us, mut body) = (clock::mono_us() - meters.began_us, Reader::new(frame));
+
+        let took_us = clock::mono_us() - meters.began_us;
+        let mut body = Reader::new(frame);
         if core.config().slow_request_ms.is_some_and(|ms| took_us / 1000 >= ms)
             && let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body)
             && !zk_core::replica::is_write(op)
         {
-            let (request, path) =
-                (SlowRequest::of(conn, op, core, clients, now), path_of(op, &mut body));
+            let request = SlowRequest::of(conn, op, core, clients, now);
+            let path = path_of(op, &mut body);
             meters.slow.reads += 1;
             meters.slow.add(request, path.unwrap_or(""), &[("loop", took_us)], now.mono_ms);
         }
@@ -89,7 +93,9 @@ pub(super) fn answer_word(
     word: Word,
     mask: Option<i64>,
 ) -> String {
-    let (disk, now, stepped_ms) = (view.disk, view.now, view.stepped_ms);
+    let disk = view.disk;
+    let now = view.now;
+    let stepped_ms = view.stepped_ms;
     let obstacles = disk.snapshots.kept().obstacles.as_deref();
     let failures = match &view.peers {
         Some(peers) if word == Word::Itself => peers.reachability.failures(view.core),
@@ -99,12 +105,14 @@ pub(super) fn answer_word(
     let sizes = &|| disk.sizes();
     let checksums =
         if word == Word::Itself { admin::checksums::of_view(view) } else { Default::default() };
-    let asked =
+
+    let request =
         Asked { word, mask, whitelist, now, stepped_ms, sizes, obstacles, unreachable, checksums };
-    let mut text = admin::answer(asked, view.core, view.clients, view.info);
+    let mut text = admin::answer(request, view.core, view.clients, view.info);
     if !whitelist.allows(word) {
         return text;
     }
+
     match word {
         Word::Srst if view.serves() => collect::reset(view),
         Word::Mntr if view.serves() => {
@@ -113,7 +121,7 @@ pub(super) fn answer_word(
         _ => {}
     }
     match (word, view.core.trouble()) {
-        (Word::Mntr, Some((_, why))) => text + &format!("zk_agent_trouble\t{why}\n"),
+        (Word::Mntr, Some((_, reason))) => text + &format!("zk_agent_trouble\t{reason}\n"),
         _ => text,
     }
 }

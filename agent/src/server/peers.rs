@@ -26,10 +26,11 @@ impl PeerSide {
     }
 
     /// `held`: the other servers are not read.
-    pub(super) fn deadline_ms(&self, now_ms: i64, held: bool) -> i64 {
-        match self.links.has_work(now_ms, held) {
-            true => AT_ONCE,
-            false => self.links.deadline_ms().min(self.members.deadline_ms().unwrap_or(NEVER)),
+    pub(super) fn deadline_ms(&self, now_ms: i64, paused: bool) -> i64 {
+        if self.links.has_work(now_ms, paused) {
+            AT_ONCE
+        } else {
+            self.links.deadline_ms().min(self.members.deadline_ms().unwrap_or(NEVER))
         }
     }
 
@@ -82,8 +83,12 @@ impl PeerSide {
         let Some((overview, info)) = core.overview().zip(info.ensemble.as_mut()) else { return };
         info.set_members(&overview.members);
         self.links.know_members(&overview.members, true);
-        overview.proposed.or(overview.edited).inspect(|next| self.links.know_members(next, false));
-        core.warnings(now).iter().for_each(|warning| log::warn!("ensemble: note {warning}"));
+        if let Some(next) = overview.proposed.or(overview.edited) {
+            self.links.know_members(&next, false);
+        }
+        for warning in core.warnings(now) {
+            log::warn!("ensemble: note {warning}");
+        }
     }
 
     /// Moves the plain client port to the address in this server's line.

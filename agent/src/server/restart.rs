@@ -40,11 +40,14 @@ impl Server {
         self.clients.table.end_threads();
         let slots: Vec<u32> = self.clients.table.iter().map(|(slot, _)| slot).collect();
         let head = self.core.replica.hand_over(stopped_ms);
-        let (mut conns, mut sockets, mut bytes) = (Vec::new(), Vec::new(), 0);
+
+        let mut conns = Vec::new();
+        let mut sockets = Vec::new();
+        let mut bytes = 0;
         let mut closed: BTreeMap<&str, usize> = BTreeMap::new();
         for slot in slots {
             let taken = match &head {
-                Err(why) => Err(*why),
+                Err(reason) => Err(*reason),
                 Ok(_) if bytes > STATE_BYTES_MAX => Err("the state is full"),
                 Ok(_) => self.take_client(slot),
             };
@@ -54,42 +57,53 @@ impl Server {
                     conns.push(conn);
                     sockets.push(socket);
                 }
-                Err(why) => {
-                    *closed.entry(why).or_default() += 1;
+                Err(reason) => {
+                    *closed.entry(reason).or_default() += 1;
                     self.clients.table.close(slot, self.now.mono_ms);
                 }
             }
         }
-        if let Some(head) = head.ok().filter(|_| !conns.is_empty()) {
+
+        if let Ok(head) = head
+            && !conns.is_empty()
+        {
             let mut admission = self.reloader.admission().clone();
             admission.users.extend(self.clients.sasl.users_ever());
             let directory = self.disk.dir().identity().cluster;
             let state = State { directory, admission, head, conns };
             if let Err(error) = handover::store(&self.manager.systemd, &state, &sockets) {
-                let (count, why) = (sockets.len(), error.to_string());
-                return log::warn!("{NOT_HANDED_OVER} connections={count} reason={why:?}");
+                let count = sockets.len();
+                let reason = error.to_string();
+                log::warn!("{NOT_HANDED_OVER} connections={count} reason={reason:?}");
+                return;
             }
         }
         log_handed_over(sockets.len(), &closed);
     }
 
     fn take_client(&mut self, slot: u32) -> Result<(KeptConn, OwnedFd), &'static str> {
-        let (table, mut core) = (&mut self.clients.table, Vec::new());
-        let due_ms = self.core.replica.hand_over_conn(self.now, ConnId(slot), &mut core);
-        let is_logging_in = self.clients.sasl.is_in_exchange(slot);
-        let due_ms = due_ms.and_then(|due_ms| table.obstacle(slot).map_or(Ok(due_ms), Err))?;
-        if is_logging_in {
+        let table = &mut self.clients.table;
+        let mut core = Vec::new();
+        let due_ms = self.core.replica.hand_over_conn(self.now, ConnId(slot), &mut core)?;
+        if let Some(obstacle) = table.obstacle(slot) {
+            return Err(obstacle);
+        }
+        if self.clients.sasl.is_in_exchange(slot) {
             return Err("it is logging in");
         }
+
         let conn = table.get(slot).expect("the caller has listed it");
-        let (peer, accepted_wall_ms, received) = (conn.peer, conn.accepted_wall_ms, conn.received);
+        let peer = conn.peer;
+        let accepted_wall_ms = conn.accepted_wall_ms;
+        let received = conn.received;
         let (socket, input, output) = table.take_out(slot).expect("it has no obstacle");
         Ok((KeptConn { due_ms, peer, accepted_wall_ms, received, input, output, core }, socket))
     }
 
     /// Before the first turn. The limits of connections hold as for new ones.
     pub fn adopt(&mut self, (head, kept): Adopted) {
-        let (mut states, count) = (Vec::new(), kept.len());
+        let count = kept.len();
+        let mut states = Vec::new();
         for (conn, socket) in kept {
             let KeptConn { peer, accepted_wall_ms, received, input, output, core, .. } = conn;
             let arrival = (mio::net::TcpStream::from_std(socket.into()), peer, PortKind::Plain);
@@ -101,6 +115,7 @@ impl Server {
         if states.len() < count {
             handover::warn(count - states.len(), "they exceed a limit of connections");
         }
+
         let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();
         self.step(Event::Adopted { head: &head, conns: &conns });
     }
@@ -110,7 +125,8 @@ fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
     let count: usize = closed.values().sum();
     let mut line = format!("{HANDED_OVER} connections={connections} closed={count}");
     if count > 0 {
-        let reasons = Vec::from_iter(closed.iter().map(|(why, count)| format!("{why} ({count})")));
+        let reasons =
+            Vec::from_iter(closed.iter().map(|(reason, count)| format!("{reason} ({count})")));
         line += &format!(" reason={:?}", reasons.join("; "));
     }
     if connections > 0 {

@@ -121,22 +121,26 @@ impl Sasl {
 
     /// Checks a client's next token; [`Sasl::next_verified`] has the result, perhaps later.
     pub fn verify(&mut self, slot: u32, token: &[u8]) {
-        let known = self.exchanges.get_mut(&slot);
-        let (number, side) = match known {
+        let (number, side) = match self.exchanges.get_mut(&slot) {
             Some(exchange) => (exchange.number, std::mem::replace(&mut exchange.side, Side::None)),
             None => {
                 self.begun += 1;
                 self.exchanges.insert(slot, Exchange { number: self.begun, side: Side::None });
                 match self.begin() {
                     Ok(side) => (self.begun, side),
-                    Err(reason) => return self.refuse(slot, self.begun, reason),
+                    Err(reason) => {
+                        self.refuse(slot, self.begun, reason);
+                        return;
+                    }
                 }
             }
         };
         if token.len() > TOKEN_BYTES_MAX {
             let reason = format!("its token has more than {TOKEN_BYTES_MAX} bytes");
-            return self.refuse(slot, number, reason);
+            self.refuse(slot, number, reason);
+            return;
         }
+
         match side {
             Side::DigestMd5(mut server, users) => {
                 let step = server.step(&users, token);
@@ -161,8 +165,10 @@ impl Sasl {
         let bytes = token.len();
         if self.waiting_bytes + bytes > WAITING_BYTES_MAX {
             let reason = "too many clients authenticate at a time; it must connect again later";
-            return self.refuse(slot, number, reason.to_owned());
+            self.refuse(slot, number, reason.to_owned());
+            return;
         }
+
         let work = move || {
             let step = server.step(&token);
             (bytes, Verified { slot, number, side: Side::Gssapi(server), step })

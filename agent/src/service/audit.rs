@@ -23,7 +23,7 @@ pub struct AuditLog {
 impl AuditLog {
     /// With `on` false it writes nothing.
     pub fn new(on: bool) -> AuditLog {
-        let user = on.then(|| User::from_uid(Uid::current()).ok().flatten()).flatten();
+        let user = if on { User::from_uid(Uid::current()).ok().flatten() } else { None };
         let user = user.map_or_else(|| Uid::current().to_string(), |user| user.name);
         AuditLog { on, user }
     }
@@ -65,13 +65,13 @@ impl AuditLog {
         match &audit.by {
             By::Client(users, address) => {
                 if !users.is_empty() {
-                    field(&mut line, "user", users);
+                    push_field(&mut line, "user", users);
                 }
-                field(&mut line, "ip", &address.to_string());
+                push_field(&mut line, "ip", &address.to_string());
             }
-            By::Server => field(&mut line, "user", &self.user),
+            By::Server => push_field(&mut line, "user", &self.user),
         }
-        field(&mut line, "operation", audit.operation);
+        push_field(&mut line, "operation", audit.operation);
         let optional = [
             ("znode", audit.path.as_deref()),
             ("znode_type", audit.kind),
@@ -79,16 +79,16 @@ impl AuditLog {
         ];
         for (key, value) in optional {
             if let Some(value) = value {
-                field(&mut line, key, value);
+                push_field(&mut line, key, value);
             }
         }
-        field(&mut line, "result", if audit.success { "success" } else { "failure" });
+        push_field(&mut line, "result", if audit.success { "success" } else { "failure" });
         line
     }
 }
 
 /// Removes control characters, so that a client cannot forge a field.
-fn field(line: &mut String, key: &str, value: &str) {
+fn push_field(line: &mut String, key: &str, value: &str) {
     let _ = write!(line, "\t{key}=");
     line.extend(value.chars().filter(|c| !c.is_control()));
 }

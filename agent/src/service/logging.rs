@@ -35,18 +35,19 @@ pub fn start(level: LevelFilter) {
     let journal = Journal::of_stderr();
     // When stderr is the journal but its socket is unreachable, as in a chroot, lines get a
     // priority prefix.
-    let by_lines = journal.is_none() && std::env::var_os("JOURNAL_STREAM").is_some();
+    let with_priority = journal.is_none() && std::env::var_os("JOURNAL_STREAM").is_some();
+
     let mut builder = Builder::new();
     match std::env::var("RUST_LOG") {
         Ok(filters) => builder.parse_filters(&filters),
         // Everything passes here, so that `set_level` decides.
         Err(_) => builder.filter_level(LevelFilter::Trace),
     };
-    builder.target(Target::Pipe(Box::new(Stderr { pipe: own_pipe() })));
+    builder.target(Target::Pipe(Box::new(Stderr { pipe: reopen_stderr_pipe() })));
     builder.format(move |out, record| {
         remember(record);
-        let Some(journal) = &journal else { return out.write_all(&line(record, by_lines)) };
-        put_or_count(&|entry| journal.put(entry), &entry(record), &|lost| {
+        let Some(journal) = &journal else { return out.write_all(&line(record, with_priority)) };
+        write_or_count_lost(&|entry| journal.put(entry), &entry(record), &|lost| {
             let text = format!("{LINES_LOST} count={lost}");
             let mut builder = Record::builder();
             let record = builder.level(Level::Warn).target(module_path!()).build();
@@ -65,11 +66,13 @@ static RECENT: Mutex<(VecDeque<Vec<u8>>, usize)> = Mutex::new((VecDeque::new(), 
 /// Keeps a line for the admin port, unless it is of the audit log, which holds clients' data. No thread waits
 /// for another here: while one has the list, the lines of the others are not kept.
 fn remember(record: &Record<'_>) {
-    let Some(mut recent) = RECENT.try_lock().ok().filter(|_| record.target() != TABBED_TARGET)
-    else {
+    if record.target() == TABBED_TARGET {
         return;
-    };
-    let ((lines, bytes), line) = (&mut *recent, line(record, false));
+    }
+    let Ok(mut recent) = RECENT.try_lock() else { return };
+
+    let (lines, bytes) = &mut *recent;
+    let line = line(record, false);
     *bytes += line.len();
     lines.push_back(line);
     while *bytes > RECENT_BYTES_MAX {
@@ -91,13 +94,13 @@ pub fn set_level(level: LevelFilter) {
 }
 
 /// Logs why the process ends: as an event if stderr is the journal, else as a plain line.
-pub fn log_failure(why: &str, exit_code: i32) {
+pub fn log_failure(reason: &str, exit_code: i32) {
     if Journal::of_stderr().is_some() {
         // Logging has not started if the settings were refused.
         start(LevelFilter::Info);
-        log::error!("{START_FAILED} exit_code={exit_code} reason=\"{why}\"");
+        log::error!("{START_FAILED} exit_code={exit_code} reason=\"{reason}\"");
     } else {
-        say(why);
+        say(reason);
     }
 }
 
@@ -109,11 +112,11 @@ pub fn say(line: &str) {
 /// Makes a panic log its location, call `before`, and abort the process.
 pub fn abort_on_panic(before: fn()) {
     std::panic::set_hook(Box::new(move |panic| {
-        let what = panic.payload();
-        let text = what.downcast_ref::<&str>().map(|text| (*text).to_owned());
-        let text = text.or_else(|| what.downcast_ref::<String>().cloned()).unwrap_or_default();
-        let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        log::error!("{PANIC}={place} reason={text:?}");
+        let payload = panic.payload();
+        let text = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
+        let text = text.or_else(|| payload.downcast_ref::<String>().cloned()).unwrap_or_default();
+        let location = panic.location().map(ToString::to_string).unwrap_or_default();
+        log::error!("{PANIC}={location} reason={text:?}");
         before();
         std::process::abort();
     }));
@@ -121,27 +124,27 @@ pub fn abort_on_panic(before: fn()) {
 
 /// The text of a record as one line: control characters become spaces.
 fn text(record: &Record<'_>) -> String {
-    let tabs = record.target() == TABBED_TARGET;
-    let stays = |c: char| !c.is_ascii_control() || (tabs && c == '\t');
+    let is_audit = record.target() == TABBED_TARGET;
+    let is_allowed = |c: char| !c.is_ascii_control() || (is_audit && c == '\t');
     let text = record.args().to_string();
     // The audit log quotes clients' paths exactly.
-    let text = if tabs { text.as_str().into() } else { without_errno(&text) };
-    text.chars().map(|c| if stays(c) { c } else { ' ' }).collect()
+    let text = if is_audit { text.as_str().into() } else { without_errno(&text) };
+    text.chars().map(|c| if is_allowed(c) { c } else { ' ' }).collect()
 }
 
 fn entry(record: &Record<'_>) -> Vec<u8> {
     journal::entry(record, &text(record), priority(record.level()))
 }
 
-fn line(record: &Record<'_>, by_lines: bool) -> Vec<u8> {
+fn line(record: &Record<'_>, with_priority: bool) -> Vec<u8> {
     let level = record.level();
-    let head = if by_lines {
+    let prefix = if with_priority {
         format!("<{}>", priority(level))
     } else {
         let name = level.as_str().to_ascii_lowercase();
         format!("{} {name} ", Date::from_ms(clock::now().wall_ms).seconds())
     };
-    let mut line = head.into_bytes();
+    let mut line = prefix.into_bytes();
     line.extend_from_slice(text(record).as_bytes());
     line.truncate(LINE_BYTES_MAX - 1);
     line.push(b'\n');
@@ -163,12 +166,13 @@ static LOST: AtomicU64 = AtomicU64::new(0);
 
 /// Reopens stderr as non-blocking if it is a pipe. Other processes may fill it between a poll and a
 /// write, and the shared descriptor must stay blocking.
-fn own_pipe() -> Option<File> {
+fn reopen_stderr_pipe() -> Option<File> {
     const STDERR: &str = "/proc/self/fd/2";
-    let is_pipe = fs::metadata(STDERR).is_ok_and(|found| found.file_type().is_fifo());
-    let mut open = File::options();
-    open.write(true).custom_flags(libc::O_NONBLOCK);
-    is_pipe.then(|| open.open(STDERR).ok()).flatten()
+    let is_pipe = fs::metadata(STDERR).is_ok_and(|metadata| metadata.file_type().is_fifo());
+    if !is_pipe {
+        return None;
+    }
+    File::options().write(true).custom_flags(libc::O_NONBLOCK).open(STDERR).ok()
 }
 
 struct Stderr {
@@ -185,32 +189,36 @@ impl Stderr {
             }
             None => {
                 let stderr = io::stderr();
-                let room = is_writable(&stderr);
-                if room {
+                let writable = is_writable(&stderr);
+                if writable {
                     let _ = (&stderr).write(line);
                 }
-                room
+                writable
             }
         }
     }
 }
 
 /// Writes a line, after one about earlier lost lines; or counts it as lost.
-fn put_or_count(put: &dyn Fn(&[u8]) -> bool, line: &[u8], about: &dyn Fn(u64) -> Vec<u8>) {
+fn write_or_count_lost(
+    put: &dyn Fn(&[u8]) -> bool,
+    line: &[u8],
+    loss_message: &dyn Fn(u64) -> Vec<u8>,
+) {
     let lost = LOST.swap(0, Ordering::Relaxed);
-    let told = lost == 0 || put(&about(lost));
-    if !told {
+    let is_reported = lost == 0 || put(&loss_message(lost));
+    if !is_reported {
         LOST.fetch_add(lost, Ordering::Relaxed);
     }
-    if !told || !put(line) {
+    if !is_reported || !put(line) {
         LOST.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 impl Write for Stderr {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let about = |lost| format!("{LINES_LOST} count={lost}\n").into_bytes();
-        put_or_count(&|line| self.put(line), line, &about);
+        let loss_message = |lost| format!("{LINES_LOST} count={lost}\n").into_bytes();
+        write_or_count_lost(&|line| self.put(line), line, &loss_message);
         Ok(line.len())
     }
 
@@ -222,17 +230,17 @@ impl Write for Stderr {
 fn is_writable(fd: &impl AsFd) -> bool {
     let mut fds = [PollFd::new(fd.as_fd(), PollFlags::POLLOUT)];
     let count = poll(&mut fds, PollTimeout::ZERO).unwrap_or(0);
-    count > 0 && fds[0].revents().is_some_and(|r| r.contains(PollFlags::POLLOUT))
+    count > 0 && fds[0].revents().is_some_and(|events| events.contains(PollFlags::POLLOUT))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn lines(text: &str, by_lines: bool) -> String {
+    fn lines(text: &str, with_priority: bool) -> String {
         let mut builder = Record::builder();
         let bytes =
-            line(&builder.args(format_args!("{text}")).level(Level::Warn).build(), by_lines);
+            line(&builder.args(format_args!("{text}")).level(Level::Warn).build(), with_priority);
         String::from_utf8(bytes).unwrap()
     }
 

@@ -13,13 +13,13 @@ use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES};
 use crate::sys::process::page_bytes;
 
 /// Where control groups are.
-const CGROUPS: &str = "/sys/fs/cgroup";
+const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 /// Control groups v1 express "no limit" as a number above this.
 const NO_LIMIT: u64 = 1 << 60;
 /// Use of this many tenths of the limit is logged.
-const SCARCE_TENTHS: u64 = 9;
+const WARNING_TENTHS: u64 = 9;
 /// Queues are never bounded below this, in bytes: a single client may have 16 MiB queued.
-const QUEUES_MIN: usize = 32 << 20;
+const QUEUE_BYTES_MIN: usize = 32 << 20;
 /// Bytes that a server needs whatever its data; at most half of the limit is set aside for them.
 const BASE_BYTES: u64 = 32 << 20;
 /// Under a memory limit, a socket accepts no more output while this many bytes await transmission.
@@ -51,8 +51,10 @@ impl Bounds {
     /// and the disk.
     pub fn of(limit: Option<&Limit>) -> Bounds {
         let bytes = limit.map_or(u64::MAX, |limit| limit.bytes);
-        let share = |part: u64, most: usize| {
-            usize::try_from(bytes / part).unwrap_or(usize::MAX).clamp(QUEUES_MIN.min(most), most)
+        let share = |divisor: u64, max: usize| {
+            usize::try_from(bytes / divisor)
+                .unwrap_or(usize::MAX)
+                .clamp(QUEUE_BYTES_MIN.min(max), max)
         };
         Bounds {
             output_bytes: share(4, OUTPUT_TOTAL_BYTES),
@@ -83,55 +85,57 @@ impl SocketBounds {
 
 /// A warning for operators while the tree is near its limit.
 pub fn tree_warning(core: &Replica) -> Option<String> {
-    is_near_limit(core).then(|| {
-        let percent = core.tree().weight() * 100 / core.config().tree_bytes_max.max(1);
-        format!(
-            "the tree takes {percent} % of its share of the memory, and writes that grow it \
-             beyond that share are refused; delete znodes, or raise the memory limit"
-        )
-    })
+    if !is_near_limit(core) {
+        return None;
+    }
+    let percent = core.tree().weight() * 100 / core.config().tree_bytes_max.max(1);
+    Some(format!(
+        "the tree takes {percent} % of its share of the memory, and writes that grow it beyond \
+         that share are refused; delete znodes, or raise the memory limit"
+    ))
 }
 
 fn is_near_limit(core: &Replica) -> bool {
-    core.tree().weight() >= core.config().tree_bytes_max / 10 * SCARCE_TENTHS
+    core.tree().weight() >= core.config().tree_bytes_max / 10 * WARNING_TENTHS
 }
 
 /// The least limit of this process's control group and those above it; `None` without one.
 pub fn limit() -> Option<Limit> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    limit_in(Path::new(CGROUPS), &groups)
+    limit_in(Path::new(CGROUP_ROOT), &groups)
 }
 
 fn limit_in(root: &Path, groups: &str) -> Option<Limit> {
-    let mut least: Option<Limit> = None;
+    let mut lowest: Option<Limit> = None;
     for line in groups.lines() {
         let mut parts = line.splitn(3, ':').skip(1);
         let (Some(controllers), Some(path)) = (parts.next(), parts.next()) else { continue };
         let (base, files): (PathBuf, &[&str]) = match controllers {
             "" => (root.to_owned(), &["memory.max", "memory.high"]),
-            list if list.split(',').any(|one| one == "memory") => {
+            list if list.split(',').any(|controller| controller == "memory") => {
                 // The soft limit of version 1 does not limit a group while the host has free memory.
                 (root.join("memory"), &["memory.limit_in_bytes"])
             }
             _ => continue,
         };
+
         // In a container the process's own group may be mounted as the root.
-        let own = base.join(path.trim_start_matches('/'));
-        let own = if own.is_dir() { own } else { base.clone() };
-        for dir in own.ancestors().take_while(|dir| dir.starts_with(&base)) {
+        let cgroup = base.join(path.trim_start_matches('/'));
+        let cgroup = if cgroup.is_dir() { cgroup } else { base.clone() };
+        for dir in cgroup.ancestors().take_while(|dir| dir.starts_with(&base)) {
             for file in files {
                 let file = dir.join(file);
-                let Some(bytes) = number(&file) else { continue };
-                if bytes < NO_LIMIT && least.as_ref().is_none_or(|least| bytes < least.bytes) {
-                    least = Some(Limit { bytes, file });
+                let Some(bytes) = read_number(&file) else { continue };
+                if bytes < NO_LIMIT && lowest.as_ref().is_none_or(|lowest| bytes < lowest.bytes) {
+                    lowest = Some(Limit { bytes, file });
                 }
             }
         }
     }
-    least
+    lowest
 }
 
-fn number(file: &Path) -> Option<u64> {
+fn read_number(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
@@ -140,7 +144,8 @@ fn number(file: &Path) -> Option<u64> {
 pub fn used() -> u64 {
     let Ok(text) = fs::read_to_string("/proc/self/statm") else { return 0 };
     let mut pages = text.split(' ').skip(1).map_while(|number| number.parse::<u64>().ok());
-    let (resident, shared) = (pages.next().unwrap_or(0), pages.next().unwrap_or(0));
+    let resident = pages.next().unwrap_or(0);
+    let shared = pages.next().unwrap_or(0);
     resident.saturating_sub(shared) * page_bytes()
 }
 
@@ -157,9 +162,9 @@ impl Peak {
     /// Fewer connections leave too little memory to be worth the time.
     const CONNECTIONS_MIN: usize = 1000;
     /// Memory is returned this long after half of the connections have ended, in ms.
-    const SOON_MS: i64 = 2000;
+    const FIRST_DELAY_MS: i64 = 2000;
     /// And again this much later, when their sessions have expired with the default timeouts.
-    const AGAIN_MS: i64 = 45_000;
+    const SECOND_DELAY_MS: i64 = 45_000;
 
     /// Takes the number of connections; true when memory should be returned now.
     #[inline]
@@ -168,13 +173,13 @@ impl Peak {
         let is_halved = self.peak >= Peak::CONNECTIONS_MIN && connections <= self.peak / 2;
         match self.due {
             None | Some((_, true)) if is_halved => {
-                self.due = Some((now_ms + Peak::SOON_MS, false));
+                self.due = Some((now_ms + Peak::FIRST_DELAY_MS, false));
                 false
             }
             Some((due_ms, is_last)) if now_ms >= due_ms => {
                 // Clients that are back after an election need their memory again.
                 let has_left = is_last || is_halved;
-                self.due = is_halved.then_some((now_ms + Peak::AGAIN_MS, true));
+                self.due = is_halved.then_some((now_ms + Peak::SECOND_DELAY_MS, true));
                 self.peak = connections;
                 has_left
             }
@@ -200,30 +205,33 @@ pub struct Watch {
 }
 
 /// Time between two checks, in ms.
-const LOOK_EVERY_MS: i64 = 10_000;
+const CHECK_INTERVAL_MS: i64 = 10_000;
 /// Time between two lines about a tree near its limit, in ms.
-const TREE_LINE_EVERY_MS: i64 = 600_000;
+const TREE_WARNING_INTERVAL_MS: i64 = 600_000;
 
 impl Watch {
     /// Reads the limit, and lowers the core's bounds to their shares of it.
     pub fn new(tree_percent: u64, core: &mut Config) -> Watch {
-        let mut watch = Watch { tree_percent, ..Watch::default() };
-        watch.read();
-        let queue = watch.queue_bytes();
-        (core.tree_bytes_max, core.pending_bytes_max) = (watch.tree_bytes(), queue);
+        let mut monitor = Watch { tree_percent, ..Watch::default() };
+        monitor.read();
+        let queue = monitor.queue_bytes();
+        core.tree_bytes_max = monitor.tree_bytes();
+        core.pending_bytes_max = queue;
         for bytes in [&mut core.history_bytes_max, &mut core.history_few_bytes_max] {
             *bytes = queue.saturating_mul(2).min(*bytes);
         }
         core.history_pinned_bytes_max = queue.saturating_mul(4).min(core.history_pinned_bytes_max);
-        watch
+        monitor
     }
 
     /// The greatest weight of the tree.
     pub fn tree_bytes(&self) -> u64 {
-        let limit = self.limit.as_ref().filter(|_| self.tree_percent > 0);
-        limit.map_or(u64::MAX, |Limit { bytes, .. }| {
-            (bytes - BASE_BYTES.min(bytes / 2)) / 100 * self.tree_percent
-        })
+        match &self.limit {
+            Some(Limit { bytes, .. }) if self.tree_percent > 0 => {
+                (bytes - BASE_BYTES.min(bytes / 2)) / 100 * self.tree_percent
+            }
+            _ => u64::MAX,
+        }
     }
 
     /// Bytes of txns that may wait in one place: to be committed, logged or sent to the leader.
@@ -240,7 +248,7 @@ impl Watch {
     #[inline]
     pub fn look_at_tree(&mut self, core: &Replica, now_ms: i64) {
         if now_ms >= self.tree_line_ms && is_near_limit(core) {
-            self.tree_line_ms = now_ms + TREE_LINE_EVERY_MS;
+            self.tree_line_ms = now_ms + TREE_WARNING_INTERVAL_MS;
             log::error!(
                 "memory: tree_near_limit bytes={} bytes_max={} (writes that grow it beyond that \
                  are refused; delete znodes, or raise the memory limit)",
@@ -261,7 +269,9 @@ impl Watch {
         let limit =
             limit().or_else(|| self.limit.clone().filter(|old| fs::read(&old.file).is_err()));
         let bounds = Bounds::of(limit.as_ref());
-        if let Some(Limit { bytes, file }) = limit.as_ref().filter(|_| limit != self.limit) {
+        if limit != self.limit
+            && let Some(Limit { bytes, file }) = &limit
+        {
             log::info!(
                 "{MEMORY_LIMITED} bytes={bytes} file={} output_bytes={} input_bytes={}",
                 file.display(),
@@ -275,12 +285,17 @@ impl Watch {
 
     /// Checks the use of memory when that is due. Logs once each time that memory becomes scarce.
     pub fn look(&mut self, now_ms: i64) {
-        let Some(limit) = self.limit.as_ref().filter(|_| now_ms >= self.look_ms) else { return };
-        self.look_ms = now_ms + LOOK_EVERY_MS;
+        let Some(limit) = &self.limit else { return };
+        if now_ms < self.look_ms {
+            return;
+        }
+        self.look_ms = now_ms + CHECK_INTERVAL_MS;
+
         let used = used();
-        let scarce = used >= limit.bytes / 10 * SCARCE_TENTHS;
+        let scarce = used >= limit.bytes / 10 * WARNING_TENTHS;
         if scarce && self.scarce.is_none() {
-            let (bytes, file) = (limit.bytes, limit.file.display());
+            let bytes = limit.bytes;
+            let file = limit.file.display();
             log::error!("{MEMORY_SCARCE} used_bytes={used} limit_bytes={bytes} file={file}");
         }
         self.scarce = scarce.then(|| used.saturating_mul(100) / limit.bytes.max(1));
@@ -296,11 +311,11 @@ impl Watch {
 mod tests {
     use super::*;
 
-    struct Groups(tempfile::TempDir);
+    struct FakeCgroups(tempfile::TempDir);
 
-    impl Groups {
-        fn new(files: &[(&str, &str)]) -> Groups {
-            let groups = Groups(tempfile::tempdir().unwrap());
+    impl FakeCgroups {
+        fn new(files: &[(&str, &str)]) -> FakeCgroups {
+            let groups = FakeCgroups(tempfile::tempdir().unwrap());
             for (file, text) in files {
                 let file = groups.0.path().join(file);
                 fs::create_dir_all(file.parent().unwrap()).unwrap();
@@ -318,20 +333,20 @@ mod tests {
 
     #[test]
     fn the_least_limit_on_the_way_up_counts() {
-        let v2 = Groups::new(&[
+        let v2 = FakeCgroups::new(&[
             ("system.slice/zk.service/memory.max", "max"),
             ("system.slice/zk.service/memory.high", "3000000000"),
             ("system.slice/memory.max", "2000000000"),
             ("system.slice/memory.high", "max"),
         ]);
-        let found = v2.limit("0::/system.slice/zk.service\n");
-        assert_eq!(found, Some((2_000_000_000, "system.slice/memory.max".to_owned())));
+        let limit = v2.limit("0::/system.slice/zk.service\n");
+        assert_eq!(limit, Some((2_000_000_000, "system.slice/memory.max".to_owned())));
         assert_eq!(v2.limit("0::/user.slice\n"), None);
     }
 
     #[test]
     fn version_one_and_containers_are_understood() {
-        let v1 = Groups::new(&[
+        let v1 = FakeCgroups::new(&[
             ("memory/docker/x/memory.limit_in_bytes", "1073741824"),
             ("memory/memory.limit_in_bytes", "9223372036854771712"),
             ("memory/memory.soft_limit_in_bytes", "4194304"),
@@ -339,7 +354,7 @@ mod tests {
         ]);
         let file = "memory/docker/x/memory.limit_in_bytes".to_owned();
         assert_eq!(v1.limit("5:cpu:/y\n4:memory:/docker/x\n"), Some((1 << 30, file)));
-        let inside = Groups::new(&[("memory.max", "536870912")]);
+        let inside = FakeCgroups::new(&[("memory.max", "536870912")]);
         let own = inside.limit("0::/docker/not-seen-from-here\n");
         assert_eq!(own, Some((1 << 29, "memory.max".to_owned())));
     }
@@ -348,11 +363,13 @@ mod tests {
     fn memory_is_returned_twice_after_many_have_left() {
         let seconds = |connections: fn(i64) -> usize| {
             let mut peak = Peak::default();
-            (0..200).filter(|s| peak.has_left(connections(*s), s * 1000)).collect::<Vec<_>>()
+            (0..200)
+                .filter(|second| peak.has_left(connections(*second), second * 1000))
+                .collect::<Vec<_>>()
         };
-        assert_eq!(seconds(|s| if s < 10 { 5000 } else { 3 }), [12, 57]);
-        assert_eq!(seconds(|s| if s < 10 { 900 } else { 3 }), [0; 0], "too few");
-        assert_eq!(seconds(|s| if s == 10 { 0 } else { 5000 }), [0; 0], "they are back");
+        assert_eq!(seconds(|second| if second < 10 { 5000 } else { 3 }), [12, 57]);
+        assert_eq!(seconds(|second| if second < 10 { 900 } else { 3 }), [0; 0], "too few");
+        assert_eq!(seconds(|second| if second == 10 { 0 } else { 5000 }), [0; 0], "they are back");
     }
 
     #[test]
@@ -363,7 +380,7 @@ mod tests {
         assert_eq!(of(64 << 30), all);
         let small = of(1 << 30);
         assert_eq!((small.output_bytes, small.input_bytes), (256 << 20, 64 << 20));
-        assert_eq!(of(1 << 20).output_bytes, QUEUES_MIN);
+        assert_eq!(of(1 << 20).output_bytes, QUEUE_BYTES_MIN);
     }
 
     #[test]
@@ -380,13 +397,13 @@ mod tests {
     fn a_process_uses_memory() {
         assert!(used() > 0);
         let limit = |bytes| Some(Limit { bytes, file: PathBuf::new() });
-        let mut watch = Watch { limit: limit(1), ..Watch::default() };
-        watch.look(0);
-        assert!(watch.scarce().is_some_and(|percent| percent > 100));
-        watch.limit = limit(u64::MAX);
-        watch.look(LOOK_EVERY_MS - 1);
-        assert!(watch.scarce().is_some(), "it is not looked at all the time");
-        watch.look(LOOK_EVERY_MS);
-        assert_eq!(watch.scarce(), None);
+        let mut monitor = Watch { limit: limit(1), ..Watch::default() };
+        monitor.look(0);
+        assert!(monitor.scarce().is_some_and(|percent| percent > 100));
+        monitor.limit = limit(u64::MAX);
+        monitor.look(CHECK_INTERVAL_MS - 1);
+        assert!(monitor.scarce().is_some(), "it is not looked at all the time");
+        monitor.look(CHECK_INTERVAL_MS);
+        assert_eq!(monitor.scarce(), None);
     }
 }

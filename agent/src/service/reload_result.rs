@@ -20,13 +20,14 @@ pub fn file() -> Option<PathBuf> {
 /// Stores the result of this process's reload number `count`.
 pub fn store(count: u64, outcome: &Outcome) {
     let Some(path) = file() else { return };
-    let head = |word: &str| format!("{} {count} {word}\n", std::process::id());
+    let header = |word: &str| format!("{} {count} {word}\n", std::process::id());
     let text = match outcome {
-        Ok(lines) => lines.iter().fold(head("done"), |text, line| text + line + "\n"),
-        Err(why) => head("refused") + why + "\n",
+        Ok(lines) => lines.iter().fold(header("done"), |text, line| text + line + "\n"),
+        Err(reason) => header("refused") + reason + "\n",
     };
-    let beside = path.with_extension("new");
-    let written = std::fs::write(&beside, text).and_then(|()| std::fs::rename(&beside, &path));
+    let temporary = path.with_extension("new");
+    let written =
+        std::fs::write(&temporary, text).and_then(|()| std::fs::rename(&temporary, &path));
     if let Err(error) = written {
         log::warn!("settings: reload_not_told file={} error=\"{error}\"", path.display());
     }
@@ -37,7 +38,7 @@ pub fn status_line(outcome: &Outcome) -> String {
     match outcome {
         Ok(lines) if lines.is_empty() => "Reloaded: nothing has changed".to_owned(),
         Ok(lines) => format!("Reloaded: {}", lines.join(", ")),
-        Err(why) => format!("Reload refused, nothing has changed: {why}"),
+        Err(reason) => format!("Reload refused, nothing has changed: {reason}"),
     }
 }
 
@@ -54,8 +55,8 @@ pub struct Stored {
 }
 
 fn parse(text: &str) -> Option<Stored> {
-    let (head, rest) = text.split_once('\n')?;
-    let mut words = head.split(' ');
+    let (header, rest) = text.split_once('\n')?;
+    let mut words = header.split(' ');
     let pid = words.next()?.parse().ok()?;
     let count = words.next()?.parse().ok()?;
     let done = words.next()? == "done";
@@ -79,8 +80,8 @@ mod tests {
         assert_eq!((stored.pid, stored.count, stored.done), (12, 3, true));
         assert_eq!(stored.text, "maxCnxns=7\n");
         assert!(!parse("12 3 refused\nwhy\n").unwrap().done);
-        for nonsense in ["", "12 3 done", "x 3 done\n", "12 -1 done\n"] {
-            assert_eq!(parse(nonsense), None, "{nonsense:?}");
+        for invalid in ["", "12 3 done", "x 3 done\n", "12 -1 done\n"] {
+            assert_eq!(parse(invalid), None, "{invalid:?}");
         }
     }
 

@@ -24,10 +24,10 @@ pub struct Systemd {
 }
 
 /// Time between two lines for `systemctl status`, in ms; and while something is wrong.
-const STATUS_EVERY_MS: i64 = 10_000;
-const STATUS_WHILE_WRONG_MS: i64 = 2000;
+const STATUS_INTERVAL_MS: i64 = 10_000;
+const UNHEALTHY_STATUS_INTERVAL_MS: i64 = 2000;
 /// By how much a long step extends the time that the service manager gives, in µs.
-const EXTEND_US: u32 = 30_000_000;
+const TIMEOUT_EXTENSION_US: u32 = 30_000_000;
 
 impl Systemd {
     pub fn from_environment() -> Systemd {
@@ -56,7 +56,7 @@ impl Systemd {
 
     /// Ends a reload; the status line with its result stays for a while.
     pub fn reloaded(&mut self, line: &str, now_ms: i64) {
-        self.status_ms = now_ms + STATUS_EVERY_MS;
+        self.status_ms = now_ms + STATUS_INTERVAL_MS;
         self.notify(&[NotifyState::Ready, NotifyState::Status(line)]);
     }
 
@@ -69,7 +69,7 @@ impl Systemd {
     pub fn wants_status(&mut self, now_ms: i64) -> bool {
         let due = self.listens && now_ms >= self.status_ms;
         if due {
-            self.status_ms = now_ms + STATUS_EVERY_MS;
+            self.status_ms = now_ms + STATUS_INTERVAL_MS;
         }
         due
     }
@@ -81,13 +81,14 @@ impl Systemd {
 
     /// The status line reports a problem, so the next one is due soon.
     pub fn status_is_bad(&mut self, now_ms: i64) {
-        self.status_ms = now_ms + STATUS_WHILE_WRONG_MS;
+        self.status_ms = now_ms + UNHEALTHY_STATUS_INTERVAL_MS;
     }
 
     /// Extends the service manager's timeout by 30 seconds and pings the watchdog. Only work that
     /// makes progress may call this.
     pub fn long_step(&self, line: &str) {
-        let states = [NotifyState::Status(line), NotifyState::ExtendTimeoutUsec(EXTEND_US)];
+        let states =
+            [NotifyState::Status(line), NotifyState::ExtendTimeoutUsec(TIMEOUT_EXTENSION_US)];
         self.notify(&states);
         if self.watchdog_ms.is_some() {
             self.notify(&[NotifyState::Watchdog]);
@@ -122,7 +123,7 @@ impl Systemd {
     /// The server stops: it hands over leadership and sends pending replies.
     pub fn stopping(&self) {
         let line = NotifyState::Status("Stopping: handing over, and sending pending replies");
-        let extend = NotifyState::ExtendTimeoutUsec(EXTEND_US);
+        let extend = NotifyState::ExtendTimeoutUsec(TIMEOUT_EXTENSION_US);
         self.notify(&[NotifyState::Stopping, line, extend]);
     }
 
@@ -132,8 +133,8 @@ impl Systemd {
     }
 
     /// The server did not start or has failed: why, and the errno, if any.
-    pub fn failed(&self, why: &str, errno: Option<i32>) {
-        let line = format!("Failed: {}", zk_wire::wording::without_errno(why));
+    pub fn failed(&self, reason: &str, errno: Option<i32>) {
+        let line = format!("Failed: {}", zk_wire::wording::without_errno(reason));
         self.notify(&[NotifyState::Status(&line)]);
         if let Some(errno) = errno.and_then(|errno| u32::try_from(errno).ok()) {
             self.notify(&[NotifyState::Errno(errno)]);
@@ -143,7 +144,11 @@ impl Systemd {
     /// Pings the watchdog after a complete turn, when that is due, unless the log's thread hangs.
     /// `stuck` returns for how many ms it has hung, if it does.
     pub fn after_turn(&mut self, now_ms: i64, stuck: impl FnOnce() -> Option<i64>) {
-        let Some(interval_ms) = self.watchdog_ms.filter(|_| now_ms >= self.next_ms) else { return };
+        let Some(interval_ms) = self.watchdog_ms else { return };
+        if now_ms < self.next_ms {
+            return;
+        }
+
         self.next_ms = now_ms + interval_ms;
         match stuck() {
             None => {
@@ -166,7 +171,12 @@ impl Systemd {
     /// For a load that begins now.
     pub fn progress(&self, now_ms: i64) -> Progress<'_> {
         self.long_step("Loading the data directory");
-        Progress { systemd: self, bytes: 0, look_at: LOOK_EVERY_BYTES, notified_ms: now_ms }
+        Progress {
+            systemd: self,
+            bytes: 0,
+            look_at: CLOCK_CHECK_INTERVAL_BYTES,
+            notified_ms: now_ms,
+        }
     }
 
     fn notify(&self, states: &[NotifyState<'_>]) {
@@ -177,9 +187,9 @@ impl Systemd {
 }
 
 /// Bytes loaded between two readings of the clock.
-const LOOK_EVERY_BYTES: u64 = 16 << 20;
+const CLOCK_CHECK_INTERVAL_BYTES: u64 = 16 << 20;
 /// Time between two messages about a load, in ms.
-const NOTIFY_EVERY_MS: i64 = 5000;
+const PROGRESS_INTERVAL_MS: i64 = 5000;
 
 /// The progress of a load, which keeps extending the service manager's timeout.
 #[derive(Debug)]
@@ -196,13 +206,13 @@ impl Progress<'_> {
     pub fn add(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
         if self.bytes >= self.look_at {
-            self.look_at = self.bytes + LOOK_EVERY_BYTES;
+            self.look_at = self.bytes + CLOCK_CHECK_INTERVAL_BYTES;
             self.look(clock::now().mono_ms);
         }
     }
 
     fn look(&mut self, now_ms: i64) {
-        if now_ms - self.notified_ms >= NOTIFY_EVERY_MS {
+        if now_ms - self.notified_ms >= PROGRESS_INTERVAL_MS {
             self.notified_ms = now_ms;
             let line = format!("Loading the data directory: {} MiB so far", self.bytes >> 20);
             log::info!("systemd: loading bytes={}", self.bytes);
@@ -243,9 +253,9 @@ mod tests {
         let mut progress = systemd.progress(0);
         progress.add(1 << 20);
         assert_eq!((progress.bytes, progress.notified_ms), (1 << 20, 0));
-        progress.look(NOTIFY_EVERY_MS - 1);
+        progress.look(PROGRESS_INTERVAL_MS - 1);
         assert_eq!(progress.notified_ms, 0);
-        progress.look(NOTIFY_EVERY_MS);
-        assert_eq!(progress.notified_ms, NOTIFY_EVERY_MS);
+        progress.look(PROGRESS_INTERVAL_MS);
+        assert_eq!(progress.notified_ms, PROGRESS_INTERVAL_MS);
     }
 }

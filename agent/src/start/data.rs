@@ -28,7 +28,7 @@ impl From<DiskError> for Failure {
 }
 
 /// What a server starts with. It has no log while it repairs itself.
-type State = (Recovered, Option<LogPosition>, Loaded);
+type InitialState = (Recovered, Option<LogPosition>, Loaded);
 
 /// Returns the core, the disk, how the loading went, and the current epoch.
 pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loaded, i64), Failure> {
@@ -37,32 +37,36 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
         // The disk's schedule applies the default, together with the size of the log.
         config.snapshot_txns = u32::MAX;
     }
-    let logs = (settings.log_dir != settings.data_dir).then_some(settings.log_dir.as_path());
+
+    let log_dir = (settings.log_dir != settings.data_dir).then_some(settings.log_dir.as_path());
     // A standalone server has no id; Apache's server shows 0 for it.
     let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
-    let (wall_ms, pause) = (clock::now().wall_ms, || std::thread::sleep(LOCK_PAUSE));
-    let folders = Folders::new(&settings.data_dir, logs);
+    let wall_ms = clock::now().wall_ms;
+    let pause = || std::thread::sleep(LOCK_PAUSE);
+    let folders = Folders::new(&settings.data_dir, log_dir);
     let prepare = |folders: &Folders| lost_files::replace(folders, &config);
     let opened =
-        DataDir::open_waiting(&settings.data_dir, logs, server_id, wall_ms, prepare, pause);
+        DataDir::open_waiting(&settings.data_dir, log_dir, server_id, wall_ms, prepare, pause);
     let mut dir = match opened {
         Err(DiskError::History { .. }) if may_repair_log(&folders, &config, wall_ms)? => {
             DataDir::open_for_repair(folders, server_id, wall_ms)?
         }
         opened => opened?,
     };
+
     let mut stored = provenance::load(dir.data())?;
-    let before = stored.provenance.clone();
+    let previous = stored.provenance.clone();
     let Some((recovered, position, loaded)) = verify(settings, &config, &mut dir, &mut stored)?
     else {
         drop(dir);
-        let folder = aside::set_aside(&settings.data_dir, logs, wall_ms)?.unwrap_or_default();
+        let directory = aside::set_aside(&settings.data_dir, log_dir, wall_ms)?.unwrap_or_default();
         log::info!(
             "start: standalone_without_znodes folder={} (it joins as an empty member)",
-            folder.display()
+            directory.display()
         );
         return recover(settings, wake);
     };
+
     let Recovered { tree, epochs, .. } = &recovered;
     stored.configure(&mut config);
     if let Some(ensemble) = &mut config.ensemble {
@@ -75,15 +79,19 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
         let fresh = Identity::draw(server_id, wall_ms).map_err(system("draw an id"))?;
         ensemble.fresh_cluster = fresh.cluster;
     }
+
     let epoch = epochs.current;
     let mut disk = Disk::start(dir, position, settings, config.clone(), wake)?;
     disk.schedule.on_logged(loaded.txns, 0);
+
     // What the next start would assume anyway is not written.
-    let is_assumed = |it: &Provenance| match &before {
-        Some(before) => it == before,
-        None => *it == Provenance::default() || *it == stored.assumed(*epochs),
+    let is_assumed = |provenance: &Provenance| match &previous {
+        Some(previous) => provenance == previous,
+        None => *provenance == Provenance::default() || *provenance == stored.assumed(*epochs),
     };
-    if let Some(provenance) = stored.provenance.as_ref().filter(|it| !is_assumed(it)) {
+    if let Some(provenance) = &stored.provenance
+        && !is_assumed(provenance)
+    {
         // A former member records that it is standalone before it resumes a session which others may hold. But
         // a standalone server must start on a full disk too: then the disk's thread reports that, and tries again.
         let is_standalone = config.ensemble.is_none();
@@ -112,11 +120,12 @@ fn verify(
     config: &Config,
     dir: &mut DataDir,
     stored: &mut Stored,
-) -> Result<Option<State>, Failure> {
+) -> Result<Option<InitialState>, Failure> {
     let Identity { server_id, ensemble, recovered_epoch, .. } = *dir.identity();
     if let Some((epoch, (id, _))) = recovered_epoch.zip(ensemble) {
         stored.on_recovered(epoch, id as u64);
     }
+
     let loaded = if has_new_log_disk(dir.folders())? {
         let detail = format!("{} holds no log, but this server had one", dir.logs().display());
         Err(DiskError::Damaged { detail, remedy: "mount dataLogDir".to_owned() })
@@ -126,16 +135,18 @@ fn verify(
     let cause = match loaded {
         Err(error) if error.is_damage() && config.ensemble.is_some() => error.cause(),
         Err(error) if error.is_damage() => {
-            let text = format!(
-                "{error}; `zk-agent recover --config FILE --from {}` continues from the last complete \
-                 state, if there is one, also in a copy of a running server",
+            let message = format!(
+                "{error}; `zk-agent recover --config FILE --from {}` continues from the last \
+                 complete state, if there is one, also in a copy of a running server",
                 settings.data_dir.display()
             );
-            return Err(Failure::Data(EXIT_REFUSED, text));
+            return Err(Failure::Data(EXIT_REFUSED, message));
         }
         Err(error) => return Err(error.into()),
         Ok((state, position, loaded)) => {
-            if let Some(provenance) = stored.provenance.as_mut().filter(|_| !settings.disk.sync) {
+            if !settings.disk.sync
+                && let Some(provenance) = &mut stored.provenance
+            {
                 // With forceSync=no the operator has accepted that a power cut takes committed txns.
                 provenance.floor = provenance.floor.min(state.tree.last_zxid());
             }
@@ -143,24 +154,27 @@ fn verify(
                 Start::Loaded => return Ok(Some((state, Some(position), loaded))),
                 Start::Empty => return Ok(None),
                 Start::Damaged(cause) => format!("{}: {cause}", dir.data().display()),
-                Start::Refused(why) => return Err(Failure::Data(EXIT_REFUSED, why)),
+                Start::Refused(reason) => return Err(Failure::Data(EXIT_REFUSED, reason)),
             }
         }
     };
+
     let state = without_data(dir, config)?;
-    stored.on_damage(config, state.epochs, clock::now().wall_ms).map_err(|why| {
-        let text = format!(
-            "{cause}; the server does not repair itself, because {why}; `zkctl cluster replace` fetches \
-             the data from the other members, and `zkctl cluster recover --from BACKUP` from a backup; \
-             `zk-agent recover --config FILE --from {}` continues from the last complete state here",
+    stored.on_damage(config, state.epochs, clock::now().wall_ms).map_err(|reason| {
+        let message = format!(
+            "{cause}; the server does not repair itself, because {reason}; `zkctl cluster \
+             replace` fetches the data from the other members, and `zkctl cluster recover --from \
+             BACKUP` from a backup; `zk-agent recover --config FILE --from {}` continues from the \
+             last complete state here",
             settings.data_dir.display()
         );
-        Failure::Data(EXIT_REFUSED, text)
+        Failure::Data(EXIT_REFUSED, message)
     })?;
     log::error!("{REPAIR_BEGUN} cause={cause:?}");
     log::info!(
-        "repair: needs_leader (if all members were restored from copies of running servers, none can \
-         lead; then run `zkctl cluster recover HOST... --from {}` on the one with the newest data)",
+        "repair: needs_leader (if all members were restored from copies of running servers, none \
+         can lead; then run `zkctl cluster recover HOST... --from {}` on the one with the newest \
+         data)",
         settings.data_dir.display()
     );
     Ok(Some((state, None, Loaded::default())))

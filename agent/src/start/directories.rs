@@ -17,21 +17,22 @@ const EXIT_NOT_ACCESSIBLE: i32 = 3;
 /// Makes the data directories unless `datadir.autocreate` is false, and checks their permissions.
 pub(super) fn check(settings: &Settings) -> Result<(), Failure> {
     for (key, dir) in [("dataDir", &settings.data_dir), ("dataLogDir", &settings.log_dir)] {
-        let made = match settings.disk.create_directories {
-            true => std::fs::create_dir_all(dir),
-            false => Ok(()),
-        };
+        let created =
+            if settings.disk.create_directories { std::fs::create_dir_all(dir) } else { Ok(()) };
         // Once the server's own folder exists, only that must be writable.
-        let own = dir.join("zk-agent");
-        let written = if own.is_dir() { &own } else { dir };
-        let readable = made.and_then(|()| std::fs::read_dir(dir)).map_err(|error| (dir, error));
-        let usable = readable.and_then(|_| match eaccess(written, AccessFlags::W_OK) {
-            Err(errno @ (nix::Error::EACCES | nix::Error::EROFS)) => Err((written, errno.into())),
+        let subdirectory = dir.join("zk-agent");
+        let write_dir = if subdirectory.is_dir() { &subdirectory } else { dir };
+        let readable = created.and_then(|()| std::fs::read_dir(dir)).map_err(|error| (dir, error));
+        let usable = readable.and_then(|_| match eaccess(write_dir, AccessFlags::W_OK) {
+            Err(errno @ (nix::Error::EACCES | nix::Error::EROFS)) => Err((write_dir, errno.into())),
             _ => Ok(()),
         });
         usable.map_err(|(dir, error)| {
-            let why = explain(key, dir, &error);
-            Failure::Data(EXIT_NOT_ACCESSIBLE, format!("data directory {}: {why}", dir.display()))
+            let reason = explain(key, dir, &error);
+            Failure::Data(
+                EXIT_NOT_ACCESSIBLE,
+                format!("data directory {}: {reason}", dir.display()),
+            )
         })?;
     }
     Ok(())
@@ -41,19 +42,20 @@ pub(super) fn check(settings: &Settings) -> Result<(), Failure> {
 /// server there before the operator has chosen a directory.
 pub(super) fn warn_of_data_left_behind(settings: &Settings, default: Option<&Path>) {
     let is_new = [OURS, APACHES].iter().all(|name| !settings.data_dir.join(name).exists());
-    if let Some(old) = default.filter(|_| is_new)
+    if is_new
+        && let Some(old) = default
         && let Ok(Some(Extent { zxid, .. })) = Extent::load(&old.join(OURS))
         && zxid.0 > 0
     {
         log::warn!(
-            "start: data_left_behind zxid={zxid} old={old:?} reason=\"dataDir is empty, and the default \
-             directory has data; to use that, stop this server, then run `zk-agent set-aside` and \
-             `zk-agent move-data --from OLD`\""
+            "start: data_left_behind zxid={zxid} old={old:?} reason=\"dataDir is empty, and the \
+             default directory has data; to use that, stop this server, then run `zk-agent \
+             set-aside` and `zk-agent move-data --from OLD`\""
         );
     }
 }
 
-fn name(user: Uid) -> String {
+fn user_name(user: Uid) -> String {
     User::from_uid(user).ok().flatten().map_or_else(|| format!("user {user}"), |user| user.name)
 }
 
@@ -61,19 +63,22 @@ fn name(user: Uid) -> String {
 fn explain(key: &str, dir: &Path, error: &io::Error) -> String {
     let nearest = dir.ancestors().find_map(|path| Some((path, path.metadata().ok()?)));
     match (error.kind(), nearest) {
-        (_, Some((path, found))) if !found.is_dir() => {
+        (_, Some((path, metadata))) if !metadata.is_dir() => {
             format!("{} is a file, not a directory; correct {key}", path.display())
         }
-        (ErrorKind::PermissionDenied, Some((path, found))) => {
-            let (path, owner, own) = (path.display(), Uid::from_raw(found.uid()), geteuid());
-            let (owner_name, own_name) = (name(owner), name(own));
-            match owner == own {
-                true => format!("the mode of {path} forbids its use; chmod u+rwx it"),
-                false => format!(
-                    "{path} belongs to {owner_name}, and zk-agent runs as {own_name}; make the \
-                     data directory {own_name}'s with chown -R, or correct {key}"
-                ),
+        (ErrorKind::PermissionDenied, Some((path, metadata))) => {
+            let path = path.display();
+            let owner = Uid::from_raw(metadata.uid());
+            let current_user = geteuid();
+            if owner == current_user {
+                return format!("the permissions of {path} deny access; fix them with chmod u+rwx");
             }
+            let owner_name = user_name(owner);
+            let own_name = user_name(current_user);
+            format!(
+                "{path} belongs to {owner_name}, and zk-agent runs as {own_name}; run chown -R on \
+                 the data directory to make {own_name} its owner, or correct {key}"
+            )
         }
         (ErrorKind::ReadOnlyFilesystem, _) => {
             "it is read-only; mount it writable, or under systemd add it to ReadWritePaths=".into()

@@ -6,13 +6,13 @@ mod directories;
 mod ports;
 
 use std::fmt;
+use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
 use log::LevelFilter;
 use mio::{Poll, Waker};
-use std::hash::{BuildHasher, RandomState};
-use std::time::{Duration, Instant};
 
 use crate::admin::{self, Info};
 use crate::dynamic::DynamicFiles;
@@ -79,36 +79,37 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Failure::Settings(refusal) => refusal.fmt(f),
-            Failure::Data(_, what)
-            | Failure::Sockets(what)
-            | Failure::Peers(what)
-            | Failure::Admin(what) => f.write_str(what),
-            Failure::Disk(what) => write!(f, "the disk failed: {what}"),
+            Failure::Data(_, message)
+            | Failure::Sockets(message)
+            | Failure::Peers(message)
+            | Failure::Admin(message) => f.write_str(message),
+            Failure::Disk(message) => write!(f, "the disk failed: {message}"),
             Failure::Port(key, address, error) => {
                 write!(f, "cannot listen on {address}: {}", ports::explain(key, *address, error))
             }
-            Failure::System(what, error) => write!(f, "cannot {what}: {error}"),
+            Failure::System(action, error) => write!(f, "cannot {action}: {error}"),
         }
     }
 }
 
 /// Runs a server until it is stopped. A failure is also reported to the service manager.
 pub fn run(source: &Source) -> Result<(), Failure> {
-    let ended = run_to_the_end(source);
-    if let Err(failure) = &ended {
+    let result = start_and_serve(source);
+    if let Err(failure) = &result {
         let errno = match failure {
             Failure::Port(.., error) | Failure::System(_, error) => error.raw_os_error(),
             _ => None,
         };
         Systemd::from_environment().failed(&failure.to_string(), errno);
     }
-    ended
+    result
 }
 
-fn run_to_the_end(source: &Source) -> Result<(), Failure> {
+fn start_and_serve(source: &Source) -> Result<(), Failure> {
     // Before the first thread, so that no thread takes a signal.
     let mut signals = Signals::open().map_err(system("receive signals"))?;
-    let Some(settings) = settings_in_time(source, &mut signals)? else { return Ok(()) };
+    let Some(settings) = load_settings_with_retry(source, &mut signals)? else { return Ok(()) };
+
     logging::start(settings.log_level);
     // Logging may have started earlier, with another level.
     logging::set_level(settings.log_level);
@@ -119,12 +120,14 @@ fn run_to_the_end(source: &Source) -> Result<(), Failure> {
     for warning in &settings.warnings {
         log::warn!("settings: {warning}");
     }
+
     let audited = settings.core.audit;
     let assembled = assemble(source, settings, signals);
     if audited && assembled.is_err() {
         AuditLog::new(true).start_failed();
     }
     let mut server = assembled?;
+
     let end = server.run().map_err(system("poll"))?;
     if end == End::StoppedAtOnce {
         // All acknowledged txns are on disk, so the log need not be closed.
@@ -137,40 +140,46 @@ fn run_to_the_end(source: &Source) -> Result<(), Failure> {
             log::info!("{STOPPED}");
             Ok(())
         }
-        End::DiskFailed(what) => Err(Failure::Disk(what)),
+        End::DiskFailed(message) => Err(Failure::Disk(message)),
     }
 }
 
 /// Time between two attempts to read the settings while a name does not resolve.
-const ATTEMPT_EVERY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two checks for a stop signal meanwhile.
-const SIGNAL_EVERY: Duration = Duration::from_millis(50);
+const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest time between two lines about a wait, which begin a second apart and become rarer.
-const LOG_EVERY_MAX: Duration = Duration::from_secs(300);
+const LOG_INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 /// Reads the settings, and retries while a name does not resolve: after a reboot the name server
 /// often starts later than this server. `None` when a signal stops the server first.
-fn settings_in_time(source: &Source, signals: &mut Signals) -> Result<Option<Settings>, Failure> {
-    let (mut tell_at, mut tell_every) = (Instant::now(), ATTEMPT_EVERY);
+fn load_settings_with_retry(
+    source: &Source,
+    signals: &mut Signals,
+) -> Result<Option<Settings>, Failure> {
+    let mut next_log_at = Instant::now();
+    let mut log_interval = RETRY_INTERVAL;
     loop {
         let refusal = match settings::load(source) {
             Err(refusal) if refusal.may_pass => refusal,
-            read => return read.map(Some).map_err(Failure::Settings),
+            result => return result.map(Some).map_err(Failure::Settings),
         };
+
         logging::start(LevelFilter::Info);
-        if Instant::now() >= tell_at {
+        if Instant::now() >= next_log_at {
             log::warn!("settings: waiting reason=\"{refusal}\"");
-            tell_at = Instant::now() + tell_every;
-            tell_every = (tell_every * 2).min(LOG_EVERY_MAX);
+            next_log_at = Instant::now() + log_interval;
+            log_interval = (log_interval * 2).min(LOG_INTERVAL_MAX);
         }
         Systemd::from_environment().long_step(&format!("Waiting: {refusal}"));
-        let again = Instant::now() + ATTEMPT_EVERY;
-        while Instant::now() < again {
+
+        let retry_at = Instant::now() + RETRY_INTERVAL;
+        while Instant::now() < retry_at {
             if signals.next_request() == Some(Request::Stop) {
                 log::info!("{STOPPED}");
                 return Ok(None);
             }
-            std::thread::sleep(SIGNAL_EVERY);
+            std::thread::sleep(SIGNAL_CHECK_INTERVAL);
         }
     }
 }
@@ -190,13 +199,16 @@ pub fn assemble(
     limits::grow_descriptor_table(std::io::stderr());
     let poll = Poll::new().map_err(system("poll"))?;
     let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
+
     let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
     let handed_over = std::mem::take(&mut passed.handed_over);
     let mut arrived = Arrived::take(handed_over, &Admission::of(&settings), descriptors);
     ports::apply_restrictions(&mut passed, &mut arrived);
+
     // Before recovery, which may take long, so that a port in use is reported at once.
     let ports = open_ports(&settings, &mut passed)?;
-    let (address, secure_address) = (ports.main.address(), ports.secure_address());
+    let address = ports.main.address();
+    let secure_address = ports.secure_address();
     let peers = match &settings.peers {
         Some(peers) => Some(listen_to_peers(peers, &mut passed, &poll, wake)?),
         None => None,
@@ -205,6 +217,7 @@ pub fn assemble(
     drop(passed);
     keep_sockets(&systemd, &ports, peers.as_deref());
     let admin = open_admin(&settings, wake)?;
+
     let memory = memory::Watch::new(settings.tree_memory_percent, &mut settings.core);
     directories::check(&settings)?;
     directories::warn_of_data_left_behind(&settings, source.state_dir.as_deref());
@@ -212,6 +225,7 @@ pub fn assemble(
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
     let adopted = arrived.and_then(|arrived| arrived.on_loaded(disk.dir().identity().cluster));
     warn_of_ttls(&core);
+
     let mut clients = Clients::new(settings.limits.clone(), descriptors as usize);
     clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
     let certificates = enable_tls(&settings, &mut clients, wake);
@@ -221,11 +235,12 @@ pub fn assemble(
     let manager = Manager::new(systemd, AuditLog::new(settings.core.audit), signals);
     let reloader = Reloader::new(source.clone(), &settings, wake);
     let info = Info { secure_address, ..Info::new(&settings, address, epoch, started) };
-    let id = info.ensemble.as_ref().map_or(0, |it| it.me);
+    let id = info.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
     let operators = Operators::new(info, Meters::new(loaded), settings.whitelist, admin);
     let mut server =
         Server::new(poll, (core, disk, memory), (clients, peers), (manager, reloader, operators))
             .map_err(system("register with the poll"))?;
+
     log::info!(
         "{SERVING} address={address} data={} log={} took_ms={} version={} id={id}",
         settings.data_dir.display(),
@@ -233,7 +248,9 @@ pub fn assemble(
         clock::now().mono_ms - started.mono_ms,
         env!("CARGO_PKG_VERSION")
     );
-    adopted.into_iter().for_each(|adopted| server.adopt(adopted));
+    if let Some(adopted) = adopted {
+        server.adopt(adopted);
+    }
     server.announce();
     Ok(server)
 }
@@ -259,27 +276,32 @@ fn descriptors_for_clients(settings: &Settings) -> u64 {
 fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Failure> {
     let Some(ensemble) = &settings.core.ensemble else { return Ok(None) };
     let mut files = None;
-    if let Some(file) = settings.file.as_ref().filter(|_| settings.core.reconfig_enabled) {
-        let what = format!(
+    if settings.core.reconfig_enabled
+        && let Some(file) = &settings.file
+    {
+        let action = format!(
             "write configurations beside {}, as reconfigEnabled=true requires; let this user write \
              there, or leave it out",
             file.display()
         );
         let proposed = ensemble.proposed.as_ref();
-        let mut beside = DynamicFiles::new(file, ensemble.me, proposed).map_err(system(&what))?;
+        let mut dynamic_files =
+            DynamicFiles::new(file, ensemble.me, proposed).map_err(system(&action))?;
         if settings.lists_servers {
-            beside.back_up().map_err(|error| Failure::System(what, io::Error::other(error)))?;
+            dynamic_files
+                .back_up()
+                .map_err(|error| Failure::System(action, io::Error::other(error)))?;
         }
-        files = Some(beside);
+        files = Some(dynamic_files);
     }
     let mut members = Membership::new(ensemble.me, files, settings.backlog, Resolver::new(wake));
     members.moves_ports = settings.core.reconfig_enabled;
     Ok(Some(members))
 }
 
-fn system(what: &str) -> impl FnOnce(io::Error) -> Failure + use<> {
-    let what = what.to_owned();
-    move |error| Failure::System(what, error)
+fn system(action: &str) -> impl FnOnce(io::Error) -> Failure + use<> {
+    let action = action.to_owned();
+    move |error| Failure::System(action, error)
 }
 
 /// A number that differs from start to start.

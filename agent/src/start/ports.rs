@@ -48,7 +48,8 @@ pub(super) fn open_ports(
     let mut ports = Ports { main, kind: settings.client_kind, secure: None };
     if let Some(address) = settings.secure.as_ref().and_then(|secure| secure.address) {
         let secure = passed.secure(address, settings.backlog);
-        ports.secure = Some(secure.map_err(|e| Failure::Port("secureClientPort", address, e))?);
+        ports.secure =
+            Some(secure.map_err(|error| Failure::Port("secureClientPort", address, error))?);
     }
     Ok(ports)
 }
@@ -73,8 +74,8 @@ pub(super) fn explain(key: &str, address: SocketAddr, error: &Error) -> String {
 /// Opens the admin port before the data is loaded, so that probes get an answer meanwhile.
 pub(super) fn open_admin(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, Failure> {
     port::start(settings, wake).map_err(|(key, address, error)| {
-        let why = explain(key, address, &error);
-        Failure::Admin(format!("cannot listen on {address} for HTTP: {why}"))
+        let reason = explain(key, address, &error);
+        Failure::Admin(format!("cannot listen on {address} for HTTP: {reason}"))
     })
 }
 

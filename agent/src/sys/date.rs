@@ -34,30 +34,34 @@ impl Date {
     /// As `java.util.Date` prints it: `Mon Jul 06 10:00:00 UTC 2026`.
     pub fn java(&self) -> String {
         let (hour, minute, second) = self.clock();
-        let (weekday, month) = (WEEKDAYS[self.weekday], MONTHS[self.month]);
-        let (day, year) = (self.day, self.year);
+        let Date { year, day, .. } = self;
+        let weekday = WEEKDAYS[self.weekday];
+        let month = MONTHS[self.month];
         format!("{weekday} {month} {day:02} {hour:02}:{minute:02}:{second:02} UTC {year}")
     }
 
     /// As HTTP has it: `Mon, 06 Jul 2026 10:00:00 GMT`.
     pub fn http(&self) -> String {
         let (hour, minute, second) = self.clock();
-        let (weekday, month) = (WEEKDAYS[self.weekday], MONTHS[self.month]);
-        let (day, year) = (self.day, self.year);
+        let Date { year, day, .. } = self;
+        let weekday = WEEKDAYS[self.weekday];
+        let month = MONTHS[self.month];
         format!("{weekday}, {day:02} {month} {year} {hour:02}:{minute:02}:{second:02} GMT")
     }
 
     /// `2026-07-06 10:00 UTC`.
     pub fn minutes(&self) -> String {
         let (hour, minute, _) = self.clock();
-        let (year, month, day) = (self.year, self.month + 1, self.day);
+        let Date { year, day, .. } = self;
+        let month = self.month + 1;
         format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02} UTC")
     }
 
     /// `2026-07-06T10:00:00Z`.
     pub fn seconds(&self) -> String {
         let (hour, minute, second) = self.clock();
-        let (year, month, day) = (self.year, self.month + 1, self.day);
+        let Date { year, day, .. } = self;
+        let month = self.month + 1;
         format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
     }
 
@@ -69,15 +73,23 @@ impl Date {
 /// Parses a time of RFC 3339, such as `2026-07-06T12:00:00.5+02:00`, into ms since 1970.
 pub fn parse_rfc3339(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase().replace(' ', "T");
-    let number = |text: &str, at: usize, length: usize| -> Option<i64> {
-        text.get(at..at + length).filter(|it| it.bytes().all(|b| b.is_ascii_digit()))?.parse().ok()
+    let number = |text: &str, offset: usize, length: usize| -> Option<i64> {
+        text.get(offset..offset + length)
+            .filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?
+            .parse()
+            .ok()
     };
+
     let (local, rest) = text.split_at_checked(19)?;
-    let [month, day, hour, minute, second] = [5, 8, 11, 14, 17].map(|at| number(local, at, 2));
+    let [month, day, hour, minute, second] =
+        [5, 8, 11, 14, 17].map(|offset| number(local, offset, 2));
     let days = days_since_1970(number(local, 0, 4)?, month?, day?);
     let local_ms = (((days * 24 + hour?) * 60 + minute?) * 60 + second?) * 1000;
     // This checks the separators, and that the day and the time exist.
-    Date::from_ms(local_ms).seconds().starts_with(local).then_some(())?;
+    if !Date::from_ms(local_ms).seconds().starts_with(local) {
+        return None;
+    }
+
     let (fraction, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);
     let ms = match fraction.as_bytes() {
         [] => 0,
@@ -89,7 +101,8 @@ pub fn parse_rfc3339(text: &str) -> Option<i64> {
     let east_minutes = match zone.as_bytes() {
         b"Z" => 0,
         [sign @ (b'+' | b'-'), _, _, b':', b'0'..=b'5', _] => {
-            let minutes = number(zone, 1, 2).filter(|it| *it < 24)? * 60 + number(zone, 4, 2)?;
+            let minutes =
+                number(zone, 1, 2).filter(|hours| *hours < 24)? * 60 + number(zone, 4, 2)?;
             if *sign == b'+' { minutes } else { -minutes }
         }
         _ => return None,

@@ -47,8 +47,8 @@ pub fn try_lock(path: &Path) -> io::Result<Option<FileLock>> {
 
 /// Whether a process holds the lock on a file. False if the file cannot be read.
 pub fn is_locked(path: &Path) -> bool {
-    let taken = File::open(path).map(|file| Flock::lock(file, FlockArg::LockSharedNonblock));
-    matches!(taken, Ok(Err((_, Errno::EWOULDBLOCK))))
+    let attempt = File::open(path).map(|file| Flock::lock(file, FlockArg::LockSharedNonblock));
+    matches!(attempt, Ok(Err((_, Errno::EWOULDBLOCK))))
 }
 
 /// Allocates the blocks of the first `bytes` bytes and sets the length. On a filesystem that
@@ -81,8 +81,8 @@ pub fn write_in_place(file: &File) {
     // The kernel expects an int, but some filesystems a long, as the ioctl's number declares.
     let mut flags = [0 as libc::c_int; 2];
     // SAFETY: the descriptor is open for the length of the call, and the buffer has the size of a long.
-    let got = unsafe { libc::ioctl(file.as_raw_fd(), libc::FS_IOC_GETFLAGS, flags.as_mut_ptr()) };
-    if got == 0 {
+    let code = unsafe { libc::ioctl(file.as_raw_fd(), libc::FS_IOC_GETFLAGS, flags.as_mut_ptr()) };
+    if code == 0 {
         flags[0] |= FS_NOCOW_FL;
         // SAFETY: as above.
         let _ = unsafe { libc::ioctl(file.as_raw_fd(), libc::FS_IOC_SETFLAGS, flags.as_ptr()) };
@@ -124,8 +124,9 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
         Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP)) => {
             LOGGED.call_once(|| {
                 log::warn!(
-                    "disk: directory_not_synced dir={} error=\"{error}\" (a power cut may lose files \
-                     from there that were just made; use a local disk for data that must last)",
+                    "disk: directory_not_synced dir={} error=\"{error}\" (a power cut may lose \
+                     files from there that were just made; use a local disk for data that must \
+                     last)",
                     path.display()
                 );
             });
@@ -206,9 +207,9 @@ fn advise(file: &File, offset: u64, bytes: u64, advice: PosixFadviseAdvice) {
 pub fn random_u64() -> io::Result<u64> {
     let mut bytes = [0u8; 8];
     // SAFETY: the buffer is ours and has the length that is passed.
-    let got = unsafe { libc::getrandom(bytes.as_mut_ptr().cast(), bytes.len(), 0) };
+    let length = unsafe { libc::getrandom(bytes.as_mut_ptr().cast(), bytes.len(), 0) };
     // getrandom(2) returns up to 256 bytes in one piece once the kernel's pool is ready.
-    if got == 8 { Ok(u64::from_ne_bytes(bytes)) } else { Err(io::Error::last_os_error()) }
+    if length == 8 { Ok(u64::from_ne_bytes(bytes)) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Random bytes from the kernel, as many as are asked for.
@@ -228,9 +229,9 @@ pub fn random_bytes<const COUNT: usize>() -> io::Result<[u8; COUNT]> {
 /// # Errors
 /// An error of the operating system.
 pub fn space(path: &Path) -> io::Result<(u64, u64)> {
-    let found = nix::sys::statvfs::statvfs(path)?;
-    let bytes = |blocks: u64| blocks.saturating_mul(found.fragment_size());
-    Ok((bytes(found.blocks_available()), bytes(found.blocks())))
+    let stats = nix::sys::statvfs::statvfs(path)?;
+    let bytes = |blocks: u64| blocks.saturating_mul(stats.fragment_size());
+    Ok((bytes(stats.blocks_available()), bytes(stats.blocks())))
 }
 
 /// When a file was last written, in ms since 1970.
@@ -261,7 +262,9 @@ mod tests {
     fn a_lowered_thread_is_scheduled_as_a_batch() {
         let lowered = std::thread::spawn(|| {
             // The steps add up, and 40 of them reach the limit from any initial value.
-            (0..4).for_each(|_| lower_thread_priority(10));
+            for _ in 0..4 {
+                lower_thread_priority(10);
+            }
             std::fs::read_to_string("/proc/thread-self/stat").unwrap()
         });
         let stat = lowered.join().unwrap();
@@ -285,8 +288,8 @@ mod tests {
     /// numbers: both answer EINVAL.
     #[test]
     fn what_a_filesystem_cannot_do_is_done_without() {
-        let bare = File::open("/proc/self").unwrap().sync_all().unwrap_err();
-        assert_eq!(bare.raw_os_error(), Some(libc::EINVAL));
+        let error = File::open("/proc/self").unwrap().sync_all().unwrap_err();
+        assert_eq!(error.raw_os_error(), Some(libc::EINVAL));
         sync_dir(Path::new("/proc/self")).unwrap();
         assert!(sync_dir(Path::new("/proc/self/missing")).is_err());
         let file = tempfile::tempfile().unwrap();

@@ -39,10 +39,12 @@ pub fn open_files_max() -> u64 {
 
 /// How many files are open now; 0 when `/proc` is unreadable.
 pub fn open_files() -> u64 {
-    const FOLDER: &str = "/proc/self/fd";
+    const FD_DIRECTORY: &str = "/proc/self/fd";
     // Since Linux 6.2 the folder's size is that number. Listing 10,000 entries takes several ms.
-    let size = std::fs::metadata(FOLDER).ok().map(|folder| folder.len()).filter(|size| *size > 0);
-    size.unwrap_or_else(|| std::fs::read_dir(FOLDER).map_or(0, |entries| entries.count() as u64))
+    match std::fs::metadata(FD_DIRECTORY) {
+        Ok(metadata) if metadata.len() > 0 => metadata.len(),
+        _ => std::fs::read_dir(FD_DIRECTORY).map_or(0, |entries| entries.count() as u64),
+    }
 }
 
 #[cfg(test)]

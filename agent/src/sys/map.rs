@@ -21,28 +21,28 @@ pub const EXIT_IO: i32 = 74;
 /// Maps that can exist at a time; [`Map::new`] fails beyond that.
 const MAPS_MAX: usize = 256;
 /// Bytes that are resident for one step of a copy.
-const STEP_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// A fault also maps cached neighbours of its page, up to a huge page away.
-const AROUND_BYTES: usize = 2 << 20;
+const FAULT_AROUND_BYTES: usize = 2 << 20;
 
 /// An entry of the table that the handler reads. `start` is 0 while it is free; `end` is set last
 /// and cleared first.
-struct Slot {
+struct MappingSlot {
     start: AtomicUsize,
     end: AtomicUsize,
     /// Address and length of the line to write.
     line: [AtomicUsize; 2],
 }
 
-static SLOTS: [Slot; MAPS_MAX] = [const {
+static SLOTS: [MappingSlot; MAPS_MAX] = [const {
     let line = [AtomicUsize::new(0), AtomicUsize::new(0)];
-    Slot { start: AtomicUsize::new(0), end: AtomicUsize::new(0), line }
+    MappingSlot { start: AtomicUsize::new(0), end: AtomicUsize::new(0), line }
 }; MAPS_MAX];
 
 /// A read-only map of a whole file.
 pub struct Map {
     raw: MmapRaw,
-    slot: &'static Slot,
+    slot: &'static MappingSlot,
     /// Owns the bytes that the slot points to.
     _line: String,
 }
@@ -57,9 +57,12 @@ impl Map {
         let raw = MmapOptions::new().map_raw_read_only(file)?;
         // Only a hint for readahead.
         let _ = raw.advise(Advice::Sequential);
+
         let start = raw.as_ptr() as usize;
-        let claim = |slot: &&Slot| slot.start.compare_exchange(0, start, SeqCst, SeqCst).is_ok();
+        let claim =
+            |slot: &&MappingSlot| slot.start.compare_exchange(0, start, SeqCst, SeqCst).is_ok();
         let slot = SLOTS.iter().find(claim).ok_or(io::ErrorKind::OutOfMemory)?;
+
         let path = path.display();
         let line =
             format!("zk-agent: cannot read {path}: the disk failed or the file was shortened\n");
@@ -73,27 +76,34 @@ impl Map {
     ///
     /// # Errors
     /// When the range is not in the map, or its pages cannot be read.
-    pub fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
-        let inside = |at: &usize| self.raw.len().checked_sub(*at) >= Some(into.len());
-        let at = usize::try_from(offset).ok().filter(inside).ok_or(io::ErrorKind::UnexpectedEof)?;
-        for (at, step) in (at..).step_by(STEP_BYTES).zip(into.chunks_mut(STEP_BYTES)) {
-            match self.raw.advise_range(Advice::PopulateRead, at, step.len()) {
+    pub fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        let is_in_bounds = |start: &usize| self.raw.len().checked_sub(*start) >= Some(buffer.len());
+        let start = usize::try_from(offset)
+            .ok()
+            .filter(is_in_bounds)
+            .ok_or(io::ErrorKind::UnexpectedEof)?;
+        for (start, chunk) in (start..).step_by(CHUNK_BYTES).zip(buffer.chunks_mut(CHUNK_BYTES)) {
+            match self.raw.advise_range(Advice::PopulateRead, start, chunk.len()) {
                 // EINVAL: the kernel does not know this advice.
                 Err(error) if error.raw_os_error() != Some(libc::EINVAL) => return Err(error),
-                _ => self.copy(at, step),
+                _ => self.copy(start, chunk),
             }
         }
         Ok(())
     }
 
-    fn copy(&self, at: usize, into: &mut [u8]) {
-        let (end, len) = (at + into.len(), self.raw.len());
-        assert!(end <= len, "bytes {at} to {end} of {len}");
+    fn copy(&self, start: usize, buffer: &mut [u8]) {
+        let end = start + buffer.len();
+        let len = self.raw.len();
+        assert!(end <= len, "bytes {start} to {end} of {len}");
         // SAFETY: the range is in the map, which `into` cannot overlap. No reference to the map
         // exists, and any bytes are valid in `into`. An unreadable page ends the process.
-        unsafe { self.raw.as_ptr().add(at).copy_to_nonoverlapping(into.as_mut_ptr(), into.len()) };
-        let from = at.saturating_sub(AROUND_BYTES);
-        let bytes = (end + AROUND_BYTES).min(len) - from;
+        unsafe {
+            self.raw.as_ptr().add(start).copy_to_nonoverlapping(buffer.as_mut_ptr(), buffer.len())
+        };
+
+        let from = start.saturating_sub(FAULT_AROUND_BYTES);
+        let bytes = (end + FAULT_AROUND_BYTES).min(len) - from;
         // SAFETY: the range is in the map. The pages of a shared file map stay in the page cache, so
         // no data is lost. A failure only leaves them resident.
         let _ = unsafe { self.raw.unchecked_advise_range(UncheckedAdvice::DontNeed, from, bytes) };
@@ -121,10 +131,12 @@ extern "C" fn on_sigbus(_: libc::c_int, info: *mut libc::siginfo_t, _: *mut libc
     // SAFETY: the kernel passes a valid `siginfo_t`. It has an address if a fault caused the signal.
     let address = unsafe { if (*info).si_code > 0 { (*info).si_addr() as usize } else { 0 } };
     for slot in &SLOTS {
-        let (start, end) = (slot.start.load(SeqCst), slot.end.load(SeqCst));
+        let start = slot.start.load(SeqCst);
+        let end = slot.end.load(SeqCst);
         // Another thread may have reused the slot between the two loads.
         if start != 0 && (start..end).contains(&address) && slot.start.load(SeqCst) == start {
-            let (line, bytes) = (slot.line[0].load(SeqCst), slot.line[1].load(SeqCst));
+            let line = slot.line[0].load(SeqCst);
+            let bytes = slot.line[1].load(SeqCst);
             let mut stderr = libc::pollfd { fd: 2, events: libc::POLLOUT, revents: 0 };
             // SAFETY: this thread faulted in the map, so it borrows the `Map` that owns the line.
             // The poll keeps a full stderr from blocking the exit for more than a second.
@@ -161,7 +173,8 @@ mod tests {
             if std::env::var("ZK_TEST_MAP_KNOWN").unwrap() == "false" {
                 map.slot.end.store(0, SeqCst);
             }
-            return map.copy(0, &mut [0; 8192]);
+            map.copy(0, &mut [0; 8192]);
+            return;
         }
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("mapped");

@@ -26,17 +26,19 @@ const PER_PAIR_MAX: usize = 50_000;
 /// # Errors
 /// When the kernel refuses a pair or a message.
 pub fn park(fds: &[RawFd]) -> io::Result<Vec<OwnedFd>> {
-    let (mut ends, mut first) = (Vec::new(), 0u32);
-    for of_pair in fds.chunks(PER_PAIR_MAX) {
+    let mut ends = Vec::new();
+    let mut first_index = 0u32;
+    for pair_fds in fds.chunks(PER_PAIR_MAX) {
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-        let (sender, end) = socketpair(AddressFamily::Unix, SockType::SeqPacket, None, flags)?;
-        for message in of_pair.chunks(PER_MESSAGE_MAX) {
-            let (number, rights) = (first.to_be_bytes(), [ControlMessage::ScmRights(message)]);
-            let bytes = [IoSlice::new(&number)];
+        let (sender, receiver) = socketpair(AddressFamily::Unix, SockType::SeqPacket, None, flags)?;
+        for message in pair_fds.chunks(PER_MESSAGE_MAX) {
+            let header = first_index.to_be_bytes();
+            let rights = [ControlMessage::ScmRights(message)];
+            let bytes = [IoSlice::new(&header)];
             sendmsg::<()>(sender.as_raw_fd(), &bytes, &rights, MsgFlags::empty(), None)?;
-            first += message.len() as u32;
+            first_index += message.len() as u32;
         }
-        ends.extend([sender, end]);
+        ends.extend([sender, receiver]);
     }
     Ok(ends)
 }
@@ -50,24 +52,25 @@ pub fn unpark(ends: &[OwnedFd]) -> io::Result<Vec<OwnedFd>> {
     for end in ends {
         fcntl(end, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
         loop {
-            let mut number = [0; 4];
-            match receive(end, &mut number) {
+            let mut header = [0; 4];
+            match receive(end, &mut header) {
                 Ok((0, _)) => break,
-                Ok((_, fds)) => messages.push((u32::from_be_bytes(number) as usize, fds)),
+                Ok((_, fds)) => messages.push((u32::from_be_bytes(header) as usize, fds)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error),
             }
         }
     }
-    messages.sort_by_key(|(first, _)| *first);
-    let mut all = Vec::new();
-    for (first, fds) in messages {
-        if first != all.len() {
-            return Err(io::Error::other(format!("descriptor {} is missing", all.len())));
+
+    messages.sort_by_key(|(first_index, _)| *first_index);
+    let mut received = Vec::new();
+    for (first_index, fds) in messages {
+        if first_index != received.len() {
+            return Err(io::Error::other(format!("descriptor {} is missing", received.len())));
         }
-        all.extend(fds);
+        received.extend(fds);
     }
-    Ok(all)
+    Ok(received)
 }
 
 /// Receives one message. Returns the number of its bytes, and its descriptors.
@@ -76,8 +79,9 @@ pub fn unpark(ends: &[OwnedFd]) -> io::Result<Vec<OwnedFd>> {
 /// Those of `recvmsg`.
 pub fn receive(socket: &OwnedFd, bytes: &mut [u8]) -> io::Result<(usize, Vec<OwnedFd>)> {
     let mut control = nix::cmsg_space!([RawFd; PER_MESSAGE_MAX]);
-    let (mut into, flags) = ([IoSliceMut::new(bytes)], MsgFlags::MSG_CMSG_CLOEXEC);
-    let message = recvmsg::<()>(socket.as_raw_fd(), &mut into, Some(&mut control), flags)?;
+    let mut buffers = [IoSliceMut::new(bytes)];
+    let flags = MsgFlags::MSG_CMSG_CLOEXEC;
+    let message = recvmsg::<()>(socket.as_raw_fd(), &mut buffers, Some(&mut control), flags)?;
     let mut fds = Vec::new();
     for control in message.cmsgs()? {
         if let ControlMessageOwned::ScmRights(raw) = control {

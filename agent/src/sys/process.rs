@@ -19,22 +19,23 @@ pub struct Usage {
 
 /// The size of a page of memory.
 pub fn page_bytes() -> u64 {
-    constant(SysconfVar::PAGE_SIZE).unwrap_or(4096)
+    sysconf_value(SysconfVar::PAGE_SIZE).unwrap_or(4096)
 }
 
-fn constant(name: SysconfVar) -> Option<u64> {
+fn sysconf_value(name: SysconfVar) -> Option<u64> {
     u64::try_from(sysconf(name).ok()??).ok().filter(|value| *value > 0)
 }
 
 /// Sets a variable of the environment. Returns false, and does nothing, unless this is the only thread.
 pub fn set_variable(name: &str, value: &str) -> bool {
-    let is_alone = fs::read_dir("/proc/self/task").is_ok_and(|threads| threads.count() == 1);
-    if is_alone {
+    let is_single_threaded =
+        fs::read_dir("/proc/self/task").is_ok_and(|threads| threads.count() == 1);
+    if is_single_threaded {
         // SAFETY: No other thread can read the environment meanwhile: the kernel lists only this one,
         // and only this one could start another.
         unsafe { std::env::set_var(name, value) };
     }
-    is_alone
+    is_single_threaded
 }
 
 /// Reads it.
@@ -43,8 +44,8 @@ pub fn usage() -> Usage {
     // The second field is the program's name, which may hold spaces. proc(5) counts from 1.
     let fields: Vec<&str> = text.rsplit(") ").next().unwrap_or("").split(' ').collect();
     let field =
-        |number: usize| fields.get(number - 3).and_then(|it| it.parse().ok()).unwrap_or(0u64);
-    let ticks = constant(SysconfVar::CLK_TCK).unwrap_or(100);
+        |number: usize| fields.get(number - 3).and_then(|value| value.parse().ok()).unwrap_or(0u64);
+    let ticks = sysconf_value(SysconfVar::CLK_TCK).unwrap_or(100);
     let system = fs::read_to_string("/proc/stat").unwrap_or_default();
     let boot_s = system.lines().find_map(|line| line.strip_prefix("btime ")?.parse::<i64>().ok());
     Usage {

@@ -75,8 +75,8 @@ mod tests {
         assert_eq!((signals.next_request(), signals.failed()), (None, false));
         let unreadable = std::fs::File::options().write(true).open("/dev/null").unwrap();
         // SAFETY: both descriptors are open, and no memory is passed.
-        let made = unsafe { libc::dup2(unreadable.as_raw_fd(), signals.fd.as_raw_fd()) };
-        assert_eq!(made, signals.fd.as_raw_fd());
+        let duplicate = unsafe { libc::dup2(unreadable.as_raw_fd(), signals.fd.as_raw_fd()) };
+        assert_eq!(duplicate, signals.fd.as_raw_fd());
         assert_eq!((signals.next_request(), signals.failed()), (None, true));
     }
 

@@ -11,12 +11,12 @@ use nix::sys::socket::{recv, send, socket};
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 /// `struct nlmsghdr` with `struct inet_diag_req_v2`.
 const REQUEST_BYTES: u32 = 72;
-/// Offsets in an answer: of the type, of an error's number, and of the fields of `struct inet_diag_msg`.
-const TYPE_AT: usize = 4;
-const ERROR_AT: usize = 16;
-const REMOTE_PORT_AT: usize = 22;
-const USER_AT: usize = 80;
-const INODE_AT: usize = 84;
+// The offsets in a response of the message type, the error code and the `inet_diag_msg` fields.
+const TYPE_OFFSET: usize = 4;
+const ERROR_OFFSET: usize = 16;
+const REMOTE_PORT_OFFSET: usize = 22;
+const USER_OFFSET: usize = 80;
+const INODE_OFFSET: usize = 84;
 /// How the kernel shows each user that is not mapped into the user namespace of this process.
 const OVERFLOW_USER: u32 = 65_534;
 
@@ -25,28 +25,32 @@ const OVERFLOW_USER: u32 = 65_534;
 ///
 /// # Errors
 /// When the kernel cannot be asked.
-pub fn owner(ours: SocketAddr, theirs: SocketAddr) -> io::Result<Option<u32>> {
+pub fn owner(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<u32>> {
     let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-    let link = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkSockDiag)?;
-    send(link.as_raw_fd(), &request(ours, theirs), MsgFlags::empty())?;
+    let netlink =
+        socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkSockDiag)?;
+    send(netlink.as_raw_fd(), &encode_request(local, remote), MsgFlags::empty())?;
     // The kernel has answered when the call returns.
-    let mut answer = [0; INODE_AT + 4];
-    recv(link.as_raw_fd(), &mut answer, MsgFlags::empty())?;
-    let number = |at: usize| u32::from_ne_bytes(std::array::from_fn(|byte| answer[at + byte]));
-    if answer[TYPE_AT..][..2] != SOCK_DIAG_BY_FAMILY.to_ne_bytes() {
-        return match (number(ERROR_AT) as i32).wrapping_neg() {
+    let mut response = [0; INODE_OFFSET + 4];
+    recv(netlink.as_raw_fd(), &mut response, MsgFlags::empty())?;
+
+    let read_u32 =
+        |offset: usize| u32::from_ne_bytes(std::array::from_fn(|byte| response[offset + byte]));
+    if response[TYPE_OFFSET..][..2] != SOCK_DIAG_BY_FAMILY.to_ne_bytes() {
+        return match (read_u32(ERROR_OFFSET) as i32).wrapping_neg() {
             libc::ENOENT => Ok(None),
             code => Err(io::Error::from_raw_os_error(code)),
         };
     }
+
     // A listener on that port is found if the connection is gone. A closed socket has no inode, and is
     // shown as root's.
-    let is_connected = answer[REMOTE_PORT_AT..][..2] == ours.port().to_be_bytes();
-    Ok((is_connected && number(INODE_AT) != 0).then(|| number(USER_AT)))
+    let is_connected = response[REMOTE_PORT_OFFSET..][..2] == local.port().to_be_bytes();
+    Ok((is_connected && read_u32(INODE_OFFSET) != 0).then(|| read_u32(USER_OFFSET)))
 }
 
-fn request(ours: SocketAddr, theirs: SocketAddr) -> Vec<u8> {
-    let family = if theirs.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+fn encode_request(local: SocketAddr, remote: SocketAddr) -> Vec<u8> {
+    let family = if remote.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
     let mut bytes = Vec::from(REQUEST_BYTES.to_ne_bytes());
     bytes.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     bytes.extend((libc::NLM_F_REQUEST as u16).to_ne_bytes());
@@ -55,15 +59,16 @@ fn request(ours: SocketAddr, theirs: SocketAddr) -> Vec<u8> {
     bytes.extend([family as u8, libc::IPPROTO_TCP as u8, 0, 0]);
     // In any state.
     bytes.extend([0xff; 4]);
-    bytes.extend([theirs, ours].iter().flat_map(|end| end.port().to_be_bytes()));
-    for end in [theirs, ours] {
+    bytes.extend([remote, local].iter().flat_map(|end| end.port().to_be_bytes()));
+    for end in [remote, local] {
         match end.ip() {
             IpAddr::V4(address) => bytes.extend(address.octets().into_iter().chain([0; 12])),
             IpAddr::V6(address) => bytes.extend(address.octets()),
         }
     }
     // On no particular interface, and with any cookie.
-    bytes.extend([0; 4].into_iter().chain([0xff; 8]));
+    bytes.extend([0; 4]);
+    bytes.extend([0xff; 8]);
     bytes
 }
 
@@ -78,7 +83,8 @@ pub fn is_distinct(user: u32) -> bool {
 
 fn is_distinct_in(map: &str, user: u32) -> bool {
     map.lines().any(|line| {
-        let numbers: Vec<u32> = line.split_whitespace().filter_map(|it| it.parse().ok()).collect();
+        let numbers: Vec<u32> =
+            line.split_whitespace().filter_map(|field| field.parse().ok()).collect();
         let [first, _, count] = numbers[..] else { return false };
         count == u32::MAX || (user != OVERFLOW_USER && user.wrapping_sub(first) < count)
     })
@@ -93,23 +99,24 @@ mod tests {
     #[test]
     fn only_an_open_socket_has_an_owner() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let ours = listener.local_addr().unwrap();
-        let caller = TcpStream::connect(ours).unwrap();
-        let (_accepted, theirs) = listener.accept().unwrap();
-        assert_eq!(owner(ours, theirs).unwrap(), Some(nix::unistd::geteuid().as_raw()));
+        let local = listener.local_addr().unwrap();
+        let caller = TcpStream::connect(local).unwrap();
+        let (_accepted, remote) = listener.accept().unwrap();
+        assert_eq!(owner(local, remote).unwrap(), Some(nix::unistd::geteuid().as_raw()));
         drop(caller);
         // Another test's child may hold a copy until it executes its program.
-        assert!((0..1_000_000).any(|_| owner(ours, theirs).unwrap().is_none()));
-        assert_eq!(owner(theirs, ours).unwrap(), Some(nix::unistd::geteuid().as_raw()));
+        assert!((0..1_000_000).any(|_| owner(local, remote).unwrap().is_none()));
+        assert_eq!(owner(remote, local).unwrap(), Some(nix::unistd::geteuid().as_raw()));
         let other = TcpListener::bind("127.0.0.1:0").unwrap();
-        assert_eq!(owner(ours, other.local_addr().unwrap()).unwrap(), None);
+        assert_eq!(owner(local, other.local_addr().unwrap()).unwrap(), None);
     }
 
     #[test]
     fn users_outside_the_namespace_cannot_be_told_apart() {
-        let (whole, private) = ("  0  0 4294967295\n", "0 0 1\n998 998 1\n65534 65534 1\n");
+        let initial = "  0  0 4294967295\n";
+        let private = "0 0 1\n998 998 1\n65534 65534 1\n";
         let users = [0, 998, 1000, OVERFLOW_USER];
-        assert_eq!(users.map(|user| is_distinct_in(whole, user)), [true; 4]);
+        assert_eq!(users.map(|user| is_distinct_in(initial, user)), [true; 4]);
         assert_eq!(users.map(|user| is_distinct_in(private, user)), [true, true, false, false]);
     }
 }

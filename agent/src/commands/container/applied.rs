@@ -40,7 +40,7 @@ impl AppliedSettings {
     }
 
     pub fn value(&self, key: &str) -> Option<&str> {
-        self.config.values().given(key).filter(|it| !it.is_empty())
+        self.config.values().given(key).filter(|value| !value.is_empty())
     }
 
     pub fn requires_login(&self) -> bool {
@@ -49,7 +49,8 @@ impl AppliedSettings {
 
     /// Returns whether any of `keys` has a value other than `false`.
     pub fn enables_any(&self, keys: &[&str]) -> bool {
-        keys.iter().any(|key| self.value(key).is_some_and(|it| !it.eq_ignore_ascii_case("false")))
+        keys.iter()
+            .any(|key| self.value(key).is_some_and(|value| !value.eq_ignore_ascii_case("false")))
     }
 
     /// Returns whether `key=value` is a protection that these settings say nothing about.

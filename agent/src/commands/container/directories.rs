@@ -17,14 +17,14 @@ use crate::settings::paths;
 ///
 /// # Errors
 /// If a path is malformed, or if the server would start empty next to existing data.
-pub fn choose(asked: &mut Asked) -> Result<[PathBuf; 2], String> {
-    let data = choose_one(asked, DirectoryRole::Data, "/data")?;
-    let log = choose_one(asked, DirectoryRole::Log, "/datalog")?;
+pub fn choose(requested: &mut Asked) -> Result<[PathBuf; 2], String> {
+    let data = choose_one(requested, DirectoryRole::Data, "/data")?;
+    let log = choose_one(requested, DirectoryRole::Log, "/datalog")?;
     let [data, log] = match MountedVolumes::find() {
-        Some(volumes) => volumes.apply(asked, [data, log])?,
+        Some(volumes) => volumes.apply(requested, [data, log])?,
         None => [data, log],
     };
-    if !has_variable(asked, DirectoryRole::Data) {
+    if !has_variable(requested, DirectoryRole::Data) {
         check_other_volumes(&data, &LAYOUTS.map(|[_, other, _]| Path::new(other)))?;
     }
     Ok([data, log])
@@ -32,7 +32,7 @@ pub fn choose(asked: &mut Asked) -> Result<[PathBuf; 2], String> {
 
 /// Chooses one directory from the variables that can set it.
 pub fn choose_one(
-    asked: &mut Asked,
+    requested: &mut Asked,
     role: DirectoryRole,
     default: &str,
 ) -> Result<PathBuf, String> {
@@ -41,46 +41,53 @@ pub fn choose_one(
     let stored = |path: &str| StoredData::of(role, Path::new(path));
     let official = format!("ZOO_{suffix}");
     let confluent = format!("ZOOKEEPER_{suffix}");
-    let original = asked.variables.get(&official).map_or(default, |it| it.trim()).to_owned();
+    let original =
+        requested.variables.get(&official).map_or(default, |value| value.trim()).to_owned();
+
     let (variable, named) =
-        match (value(&asked.variables, &official)?, value(&asked.variables, &confluent)?) {
+        match (value(&requested.variables, &official)?, value(&requested.variables, &confluent)?) {
             (Some(own), Some(other)) if own != other => {
                 let reason = format!("${official} is {own}");
                 if stored(&own) == StoredData::None && stored(&other) != StoredData::None {
                     let reason = format!("it holds data, but {reason}");
                     return Err(refused(&confluent, &other, &reason, "leave one of them out"));
                 }
-                asked.remark(&confluent, &reason);
+                requested.remark(&confluent, &reason);
                 (format!("{official}_FILE"), own)
             }
             (_, Some(other)) => (confluent, other),
             (own, None) => (format!("{official}_FILE"), own.unwrap_or_else(|| original.clone())),
         };
+
     let chosen = if stored(&original) > stored(&named) {
-        asked.remark(
+        requested.remark(
             &variable,
             &format!("the data is in {original}; set ${official} to use another directory"),
         );
         original
     } else {
         if stored(&original) == StoredData::ZkAgent && Path::new(&original) != Path::new(&named) {
-            asked
+            requested
                 .remarks
                 .push(format!("${variable} selects {named}, but {original} holds data too"));
         }
         named
     };
+
     // A Java option of Confluent's image would override the directory.
-    let hides_data =
-        asked.settings.iter().position(|it| it.key == key && stored(&chosen) > stored(&it.value));
-    if let Some(option) = hides_data.map(|index| asked.settings.remove(index)) {
-        asked
+    let hides_data = requested
+        .settings
+        .iter()
+        .position(|setting| setting.key == key && stored(&chosen) > stored(&setting.value));
+    if let Some(option) = hides_data.map(|index| requested.settings.remove(index)) {
+        requested
             .remarks
             .push(format!("${}: {key} has no effect: the data is in {chosen}", option.variable));
     }
+
     match paths::slip(&chosen) {
-        Some((why, remedy)) if !Path::new(&chosen).exists() => {
-            Err(refused(&official, &chosen, why, remedy))
+        Some((reason, remedy)) if !Path::new(&chosen).exists() => {
+            Err(refused(&official, &chosen, reason, remedy))
         }
         _ => Ok(PathBuf::from(chosen)),
     }

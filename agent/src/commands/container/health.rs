@@ -21,19 +21,21 @@ pub const RUNTIME_DIRECTORY: &str = "RUNTIME_DIRECTORY";
 /// Replaces this process with `zkctl health`. Returns only if that fails.
 pub fn execute_health_check(variables: &Variables) -> Error {
     let target = target_options(variables).into_iter().flatten();
-    env::current_exe().map_or_else(std::convert::identity, |program| {
-        Command::new(program.with_file_name("zkctl"))
-            .args(["health", "--timeout", "4"])
-            .args(target)
-            .exec()
-    })
+    let program = match env::current_exe() {
+        Ok(program) => program,
+        Err(error) => return error,
+    };
+    Command::new(program.with_file_name("zkctl"))
+        .args(["health", "--timeout", "4"])
+        .args(target)
+        .exec()
 }
 
 /// Returns the options that select the server, or `None` to leave the choice to zkctl.
 pub fn target_options(variables: &Variables) -> Option<[String; 2]> {
     if ["ZKCTL_SERVERS", "ZKCTL_CONTEXT", "ZKCTL_CONFIG"]
         .iter()
-        .any(|it| variables.contains_key(*it))
+        .any(|name| variables.contains_key(*name))
     {
         return None;
     }
@@ -79,5 +81,5 @@ pub fn fallback_runtime_directory(
 }
 
 fn configured_runtime_directory(variables: &Variables) -> Option<PathBuf> {
-    env::split_paths(variables.get(RUNTIME_DIRECTORY).filter(|it| !it.is_empty())?).next()
+    env::split_paths(variables.get(RUNTIME_DIRECTORY).filter(|value| !value.is_empty())?).next()
 }

@@ -11,16 +11,16 @@ use super::{Setting, Variables, list, refused, servers};
 use crate::settings::keys::{self, Decides, key_in};
 use crate::settings::misspelt::names_a_server;
 
-const CONFLUENT: &str = "ZOOKEEPER_";
-const BITNAMI: &str = "ZOO_CFG_";
+const CONFLUENT_PREFIX: &str = "ZOOKEEPER_";
+const BITNAMI_PREFIX: &str = "ZOO_CFG_";
 /// Without this key, the membership that reconfigs have made is discarded.
 const RECONFIG: &str = "reconfigEnabled";
 const JAAS_FILE: &str = "java.security.auth.login.config";
 /// Java's options in Confluent's image.
-const OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
+const JAVA_OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
 
 /// The official image's variables for individual keys. They override other images' variables.
-const OFFICIAL: [(&str, &str); 10] = [
+const OFFICIAL_KEYS: [(&str, &str); 10] = [
     ("ZOO_TICK_TIME", "tickTime"),
     ("ZOO_INIT_LIMIT", "initLimit"),
     ("ZOO_SYNC_LIMIT", "syncLimit"),
@@ -34,7 +34,7 @@ const OFFICIAL: [(&str, &str); 10] = [
 ];
 
 /// Bitnami's variables for individual keys.
-const NAMED: [(&str, &str); 10] = [
+const BITNAMI_KEYS: [(&str, &str); 10] = [
     ("ZOO_PORT_NUMBER", "clientPort"),
     ("ZOO_ADMIN_SERVER_PORT_NUMBER", "admin.serverPort"),
     ("ZOO_PROMETHEUS_METRICS_PORT_NUMBER", "metricsProvider.httpPort"),
@@ -60,7 +60,7 @@ const SWITCHES: [(&str, &str, [&str; 2]); 4] = [
 ];
 
 /// Variables that are no keys, each with another name that it may have.
-const RENAMED: [(&str, &str); 4] = [
+const ALIASES: [(&str, &str); 4] = [
     ("ZOO_SERVERS", "ZOOKEEPER_SERVERS"),
     ("ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID"),
     ("ZOO_DATA_DIR", "ZOOKEEPER_DATA_DIR"),
@@ -112,11 +112,12 @@ impl Asked {
     pub fn by(given: &Variables, rejected: &[Setting]) -> Result<Asked, String> {
         let mut variables = given.clone();
         variables.retain(|name, value| !value.trim().is_empty() && !is_service_link(name, value));
-        let mut asked =
+        let mut requested =
             Asked { variables: variables.clone(), rejected: rejected.to_vec(), ..Asked::default() };
-        for (name, key) in OFFICIAL.into_iter().chain(NAMED) {
-            if let Some(value) = asked.optional_value(name) {
-                asked.set(
+
+        for (name, key) in OFFICIAL_KEYS.into_iter().chain(BITNAMI_KEYS) {
+            if let Some(value) = requested.optional_value(name) {
+                requested.set(
                     key,
                     if name == "ZOO_LOG_LEVEL" { log_level(&value) } else { &value },
                     name,
@@ -126,53 +127,63 @@ impl Asked {
         for (name, key, [yes, no]) in SWITCHES {
             match is_on(&variables, name) {
                 Ok(_) if value(&variables, name)?.is_none() => {}
-                Ok(is_on) => asked.set(key, if is_on { yes } else { no }, name)?,
+                Ok(is_on) => requested.set(key, if is_on { yes } else { no }, name)?,
                 Err(refusal) if key == RECONFIG => return Err(refusal),
                 Err(refusal) => {
-                    asked.remarks.push(format!("ignoring {refusal}"));
+                    requested.remarks.push(format!("ignoring {refusal}"));
                     if key == "admin.enableServer" {
-                        asked.admin_switch_error = Some(refusal);
+                        requested.admin_switch_error = Some(refusal);
                     }
                 }
             }
         }
-        asked.take_members()?;
-        asked.take_id()?;
-        for (official, confluent) in RENAMED {
-            if let Ok(Some(theirs)) = value(&asked.variables, confluent) {
-                asked.is_confluent |=
-                    value(&asked.variables, official)?.is_none_or(|own| own == theirs);
+
+        requested.take_members()?;
+        requested.take_id()?;
+        for (official, confluent) in ALIASES {
+            if let Ok(Some(theirs)) = value(&requested.variables, confluent) {
+                requested.is_confluent |=
+                    value(&requested.variables, official)?.is_none_or(|own| own == theirs);
             }
         }
-        for (name, value) in variables.iter().filter(|(name, _)| is_ours(name) && !is_named(name)) {
-            asked.take(name, value.trim())?;
+        for (name, value) in
+            variables.iter().filter(|(name, _)| has_image_prefix(name) && !is_dedicated(name))
+        {
+            requested.take(name, value.trim())?;
         }
+
         // Of two options with one name, Java takes the last.
         for (name, options) in
-            OPTIONS.iter().rev().filter_map(|name| variables.get_key_value(*name))
+            JAVA_OPTIONS.iter().rev().filter_map(|name| variables.get_key_value(*name))
         {
-            match asked.is_confluent {
-                true => asked.take_options(name, options),
-                false => {
-                    asked.remarks.push(format!("${name} has no effect without ${CONFLUENT}*"));
-                    asked.unused.extend(
-                        keys::defined(options).map(|it| Setting::new(key_in(it.0), it.1, name)),
-                    );
+            if requested.is_confluent {
+                requested.take_options(name, options);
+            } else {
+                requested
+                    .remarks
+                    .push(format!("${name} has no effect without ${CONFLUENT_PREFIX}*"));
+                for (option, value) in keys::defined(options) {
+                    requested.unused.push(Setting::new(key_in(option), value, name));
                 }
             }
         }
-        Ok(asked)
+        Ok(requested)
     }
 
     /// The value that a variable gives to a key.
     pub fn value_of(&self, key: &str) -> Option<&str> {
-        self.settings.iter().find(|it| it.key == key).map(|it| it.value.as_str())
+        self.settings
+            .iter()
+            .find(|setting| setting.key == key)
+            .map(|setting| setting.value.as_str())
     }
 
     /// The defaults of the image whose variables these are.
     pub fn defaults(&self) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
         let is_confluent = self.is_confluent;
-        DEFAULTS.into_iter().map(move |it| (it.0, if is_confluent { it.2 } else { it.1 }))
+        DEFAULTS.into_iter().map(move |(key, official, confluent)| {
+            (key, if is_confluent { confluent } else { official })
+        })
     }
 
     /// Warns that a variable is ignored.
@@ -185,7 +196,7 @@ impl Asked {
     /// # Errors
     /// If the overridden variable asks for stricter client authentication.
     pub fn overrule(&mut self, setting: &Setting) -> Result<(), String> {
-        if let Some(index) = self.settings.iter().position(|it| it.key == setting.key) {
+        if let Some(index) = self.settings.iter().position(|other| other.key == setting.key) {
             let other = self.settings.remove(index);
             check_client_auth(setting, &other)?;
             if other.value != setting.value {
@@ -200,14 +211,18 @@ impl Asked {
 
     /// Returns the setting of `key` by `variable`, if the server may start without it.
     pub fn dispensable(&self, variable: &str, key: &str) -> Option<Setting> {
-        let is_strict = OFFICIAL.iter().any(|it| it.0 == variable) || secure::knows(variable);
-        let setting = self.settings.iter().find(|it| it.key == key && it.variable == variable)?;
+        let is_strict =
+            OFFICIAL_KEYS.iter().any(|(name, _)| *name == variable) || secure::knows(variable);
+        let setting = self
+            .settings
+            .iter()
+            .find(|setting| setting.key == key && setting.variable == variable)?;
         // Without its JAAS file, the server would run without SASL.
-        (!is_strict
-            && key != JAAS_FILE
-            && !is_indispensable(key, &setting.value)
-            && !self.rejected.contains(setting))
-        .then(|| setting.clone())
+        let is_required = is_strict || key == JAAS_FILE || is_indispensable(key, &setting.value);
+        if is_required || self.rejected.contains(setting) {
+            return None;
+        }
+        Some(setting.clone())
     }
 
     /// Adds a setting. If an earlier variable has set the key, the earlier value applies.
@@ -216,7 +231,7 @@ impl Asked {
         if self.rejected.contains(&setting) {
             return Ok(());
         }
-        match self.settings.iter().find(|it| it.key == key) {
+        match self.settings.iter().find(|other| other.key == key) {
             None => self.settings.push(setting),
             Some(other) if other.value == value => {}
             Some(other) => {
@@ -229,8 +244,8 @@ impl Asked {
                 return Ok(());
             }
         }
-        self.is_confluent |=
-            variable.starts_with(CONFLUENT) && LISTS.iter().all(|it| it.0 != variable);
+        self.is_confluent |= variable.starts_with(CONFLUENT_PREFIX)
+            && LISTS.iter().all(|(name, _)| *name != variable);
         Ok(())
     }
 
@@ -239,7 +254,7 @@ impl Asked {
         value(&self.variables, name).unwrap_or_else(|refusal| {
             self.remarks.push(format!("ignoring {refusal}"));
             self.variables.remove(&format!("{name}_FILE"));
-            self.variables.get(name).map(|it| it.trim().to_owned())
+            self.variables.get(name).map(|value| value.trim().to_owned())
         })
     }
 
@@ -267,7 +282,9 @@ impl Asked {
                 other => other,
             },
         };
-        self.variables.extend(members.map(|list| ("ZOO_SERVERS".to_owned(), list)));
+        if let Some(list) = members {
+            self.variables.insert("ZOO_SERVERS".to_owned(), list);
+        }
         Ok(())
     }
 
@@ -282,7 +299,9 @@ impl Asked {
                 id = Some(other);
             }
         }
-        self.variables.extend(id.map(|id| ("ZOO_SERVER_ID".to_owned(), id)));
+        if let Some(id) = id {
+            self.variables.insert("ZOO_SERVER_ID".to_owned(), id);
+        }
         Ok(())
     }
 
@@ -294,14 +313,16 @@ impl Asked {
     /// Takes a variable that has no name of its own.
     fn take(&mut self, name: &str, value: &str) -> Result<(), String> {
         if let Some((_, key)) = LISTS.iter().find(|(list, _)| *list == name) {
-            let mut entries = (1..).zip(value.split(';'));
-            return entries
-                .try_for_each(|(at, it)| self.set(&format!("{key}.{at}"), it.trim(), name));
+            for (number, entry) in (1..).zip(value.split(';')) {
+                self.set(&format!("{key}.{number}"), entry.trim(), name)?;
+            }
+            return Ok(());
         }
-        let rest = name.strip_prefix(CONFLUENT).or(name.strip_prefix(BITNAMI));
+
+        let rest = name.strip_prefix(CONFLUENT_PREFIX).or(name.strip_prefix(BITNAMI_PREFIX));
         // The list and the directories are needed before the settings are written.
         let is_data =
-            |key: &str| keys::find(key).is_some_and(|it| it.decides == Some(Decides::Data));
+            |key: &str| keys::find(key).is_some_and(|key| key.decides == Some(Decides::Data));
         let key = rest.and_then(key_of).filter(|key| !key.starts_with("server.") && !is_data(key));
         if let Some(key) = key {
             return self.set(&key, value, name);
@@ -328,8 +349,9 @@ impl Asked {
 
 /// Refuses to replace a `clientAuth` setting with a weaker one.
 fn check_client_auth(applied: &Setting, ignored: &Setting) -> Result<(), String> {
-    let strictness =
-        |value: &str| ["none", "want", "need"].iter().position(|it| it.eq_ignore_ascii_case(value));
+    let strictness = |value: &str| {
+        ["none", "want", "need"].iter().position(|level| level.eq_ignore_ascii_case(value))
+    };
     if applied.key.ends_with(".clientAuth")
         && strictness(&ignored.value) > strictness(&applied.value)
     {
@@ -353,16 +375,16 @@ fn log_level(level: &str) -> &str {
     }
 }
 
-fn is_ours(name: &str) -> bool {
-    name.starts_with("ZOO_") || name.starts_with(CONFLUENT)
+fn has_image_prefix(name: &str) -> bool {
+    name.starts_with("ZOO_") || name.starts_with(CONFLUENT_PREFIX)
 }
 
 /// Whether a variable has a name of its own, or names a file with the value of such a one.
-fn is_named(name: &str) -> bool {
+fn is_dedicated(name: &str) -> bool {
     let plain = name.strip_suffix("_FILE").unwrap_or(name);
-    OFFICIAL.iter().chain(&NAMED).any(|it| it.0 == plain)
-        || SWITCHES.iter().any(|it| it.0 == plain)
-        || RENAMED.iter().any(|it| it.0 == plain || it.1 == plain)
+    OFFICIAL_KEYS.iter().chain(&BITNAMI_KEYS).any(|(variable, _)| *variable == plain)
+        || SWITCHES.iter().any(|(variable, ..)| *variable == plain)
+        || ALIASES.iter().any(|(variable, alias)| *variable == plain || *alias == plain)
         || OTHERS.contains(&name)
         || secure::knows(name)
 }
@@ -375,33 +397,37 @@ pub fn letters(name: &str) -> String {
 /// The key that a variable names after its prefix.
 fn key_of(rest: &str) -> Option<String> {
     // Confluent's image has the letters in this order.
-    let wanted = letters(rest).replace("OCPS", "OCSP");
-    let (of_one, of_several): (Vec<_>, Vec<_>) = keys::all().partition(|it| it.prefix().is_none());
-    let exact =
-        of_one.iter().find(|key| letters(key.name) == wanted).map(|key| key.name.to_owned());
+    let normalized = letters(rest).replace("OCPS", "OCSP");
+    let (exact_keys, key_families): (Vec<_>, Vec<_>) =
+        keys::all().partition(|key| key.prefix().is_none());
+    let exact = exact_keys
+        .iter()
+        .find(|key| letters(key.name) == normalized)
+        .map(|key| key.name.to_owned());
     exact.or_else(|| {
         // `AUTH_PROVIDER_SASL` is `authProvider.sasl`.
         let (family, last) = rest.rsplit_once('_')?;
         let is_family = |key: &&keys::Key| letters(key.prefix().unwrap_or("")) == letters(family);
-        let prefix = of_several.iter().find(is_family)?.prefix()?.trim_end_matches('.');
+        let prefix = key_families.iter().find(is_family)?.prefix()?.trim_end_matches('.');
         // In `SERVER_PORT` or `SUPER_USER_NAME` the last word is no number of a member or a user.
-        let is_free = ["authProvider", "metricsProvider"].contains(&prefix);
-        (is_free || last.parse::<u32>().is_ok())
+        let allows_any_suffix = ["authProvider", "metricsProvider"].contains(&prefix);
+        (allows_any_suffix || last.parse::<u32>().is_ok())
             .then(|| format!("{prefix}.{}", last.to_ascii_lowercase()))
     })
 }
 
 /// A warning for each variable that a mounted file overrides.
 pub fn beside_a_file(given: &Variables, file: &Path) -> Vec<String> {
-    const COUNT: [&str; 4] = ["ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "ZOO_MY_ID", "ZOO_CONF_DIR"];
-    let is_lost = |(name, value): &(&String, &String)| {
+    const STILL_APPLIED: [&str; 4] =
+        ["ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "ZOO_MY_ID", "ZOO_CONF_DIR"];
+    let is_overridden = |(name, value): &(&String, &String)| {
         let is_given = !value.trim().is_empty() && !is_service_link(name, value);
         is_given
-            && (is_ours(name) || OPTIONS.contains(&name.as_str()))
-            && !COUNT.contains(&name.as_str())
+            && (has_image_prefix(name) || JAVA_OPTIONS.contains(&name.as_str()))
+            && !STILL_APPLIED.contains(&name.as_str())
     };
     let remark = |(name, _)| format!("${name} has no effect: {} is used instead", file.display());
-    given.iter().filter(is_lost).map(remark).collect()
+    given.iter().filter(is_overridden).map(remark).collect()
 }
 
 #[cfg(test)]
@@ -409,14 +435,14 @@ mod tests {
     use super::*;
     use crate::settings::keys::Support;
 
-    fn asked(given: &str) -> Result<Asked, String> {
+    fn requested(given: &str) -> Result<Asked, String> {
         let pairs = given.split('|').filter_map(|pair| pair.trim().split_once('='));
         Asked::by(&pairs.map(|(name, value)| (name.into(), value.into())).collect(), &[])
     }
 
     fn lines(given: &str) -> Vec<String> {
-        let settings = asked(given).unwrap().settings.into_iter();
-        settings.map(|it| format!("{}={}", it.key, it.value)).collect()
+        let settings = requested(given).unwrap().settings.into_iter();
+        settings.map(|setting| format!("{}={}", setting.key, setting.value)).collect()
     }
 
     /// Goal: each key of the table can be set by both prefixes, and no two share a name.
@@ -427,12 +453,19 @@ mod tests {
         for key in keys::all().filter(is_plain) {
             let [theirs, capitals] = [key.name.to_owned(), key.name.to_ascii_uppercase()]
                 .map(|name| name.replace(['.', '-'], "_"));
-            for name in [format!("{BITNAMI}{theirs}"), format!("{CONFLUENT}{capitals}")] {
+            for name in
+                [format!("{BITNAMI_PREFIX}{theirs}"), format!("{CONFLUENT_PREFIX}{capitals}")]
+            {
                 assert_eq!(lines(&format!("{name}=7")), [format!("{}=7", key.name)]);
             }
         }
-        for key in OFFICIAL.iter().chain(&NAMED).map(|it| it.1).chain(SWITCHES.map(|it| it.1)) {
-            assert_eq!(keys::find(key).map(|it| it.support), Some(Support::Honoured), "{key}");
+        for key in OFFICIAL_KEYS
+            .iter()
+            .chain(&BITNAMI_KEYS)
+            .map(|(_, key)| *key)
+            .chain(SWITCHES.map(|(_, key, _)| key))
+        {
+            assert_eq!(keys::find(key).map(|key| key.support), Some(Support::Honoured), "{key}");
         }
     }
 
@@ -444,14 +477,15 @@ mod tests {
             ZOOKEEPER_SECURE_PORT=tcp://10.0.0.1:2281 | ZOOKEEPER_TLS_SERVICE_HOST=10.0.0.1 | \
             ZOOKEEPER_TLS_PORT_2281_TCP_PROTO=tcp | ZOOKEEPER_SASL_ENABLED=FALSE | \
             KAFKA_OPTS=-Xmx1g -Dzookeeper.skipACL=no -Dzookeeper.skipACL=yes -DclientPort=8 -Da=b";
-        let wanted = "clientPort=7 reconfigEnabled=true authProvider.sasl=a.B \
+        let expected = "clientPort=7 reconfigEnabled=true authProvider.sasl=a.B \
             clientTcpKeepAlive=true group.1=1:2 group.2=3 ssl.ocsp=false skipACL=yes";
-        assert_eq!(lines(given).join(" "), wanted);
-        let asked = asked(given).unwrap();
-        assert_eq!(asked.variables["ZOO_SERVER_ID"], "2");
-        let named: Vec<_> = asked.remarks.iter().flat_map(|it| it.split(" has").next()).collect();
-        let wanted =
+        assert_eq!(lines(given).join(" "), expected);
+        let requested = requested(given).unwrap();
+        assert_eq!(requested.variables["ZOO_SERVER_ID"], "2");
+        let named: Vec<_> =
+            requested.remarks.iter().flat_map(|warning| warning.split(" has").next()).collect();
+        let expected =
             ["$ZOOKEEPER_LOG4J_ROOT_LOGLEVEL", "$ZOOKEEPER_SASL_ENABLED", "$KAFKA_OPTS: -Da"];
-        assert_eq!(named, wanted);
+        assert_eq!(named, expected);
     }
 }

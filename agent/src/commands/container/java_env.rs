@@ -17,7 +17,7 @@ const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVM
 /// If a script sets a protection that the server would lack.
 pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>, String> {
     let mut warnings = Vec::new();
-    for script in SCRIPTS.iter().map(|name| directory.join(name)).filter(|it| it.is_file()) {
+    for script in SCRIPTS.iter().map(|name| directory.join(name)).filter(|path| path.is_file()) {
         let name = script.display();
         let bytes = match fs::read(&script) {
             Ok(bytes) => bytes,

@@ -15,68 +15,79 @@ use crate::settings::keys;
 ///
 /// # Errors
 /// A line for the operator.
-pub fn check_written(text: &str, asked: &mut Asked) -> Result<(), String> {
-    let Some(has) = AppliedSettings::of(text.as_bytes(), &asked.variables) else { return Ok(()) };
-    unknown::check(asked, &has, false)?;
-    if let Some((variable, _)) = secure::requires_login(&asked.variables)?
-        && !secure::is_on(&asked.variables, secure::SASL)?
-        && !has.requires_login()
+pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
+    let Some(applied) = AppliedSettings::of(text.as_bytes(), &requested.variables) else {
+        return Ok(());
+    };
+    unknown::check(requested, &applied, false)?;
+    if let Some((variable, _)) = secure::requires_login(&requested.variables)?
+        && !secure::is_on(&requested.variables, secure::SASL)?
+        && !applied.requires_login()
     {
         let remedy = format!("set ${}=yes with its users, or leave it out", secure::SASL);
         return Err(refused(variable, "", "it is off, and no login is required", &remedy));
     }
-    if let Some(error) = &asked.admin_switch_error
-        && has.implies_admin_port()
+
+    if let Some(error) = &requested.admin_switch_error
+        && applied.implies_admin_port()
     {
         return Err(error.clone());
     }
     let has_admin_port =
-        has.value("admin.enableServer").is_some_and(|it| it.eq_ignore_ascii_case("true"));
-    if has_admin_port && has.value("admin.serverAddress").is_none() {
+        applied.value("admin.enableServer").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    if has_admin_port && applied.value("admin.serverAddress").is_none() {
         let hint = "the admin port listens only on 127.0.0.1; to reach it from outside the \
                     container, add admin.serverAddress=0.0.0.0 to $ZOO_CFG_EXTRA";
-        asked.remarks.push(hint.to_owned());
+        requested.remarks.push(hint.to_owned());
     }
-    asked.unused.iter().find(|it| has.lacks(&it.key, &it.value)).map_or(Ok(()), |lost| {
-        let reason = format!("it sets {}, and has no effect without $ZOOKEEPER_*", lost.key);
-        Err(refused(&lost.variable, "", &reason, "give that option in $JVMFLAGS, or leave it out"))
-    })
+
+    if let Some(ignored) =
+        requested.unused.iter().find(|setting| applied.lacks(&setting.key, &setting.value))
+    {
+        let reason = format!("it sets {}, and has no effect without $ZOOKEEPER_*", ignored.key);
+        let remedy = "move that option to $JVMFLAGS, or remove it";
+        return Err(refused(&ignored.variable, "", &reason, remedy));
+    }
+    Ok(())
 }
 
 /// Checks a mounted file, which is used instead of the variables.
 ///
 /// # Errors
 /// A line for the operator.
-pub fn check_mounted(has: &AppliedSettings, variables: &Variables) -> Result<(), String> {
+pub fn check_mounted(applied: &AppliedSettings, variables: &Variables) -> Result<(), String> {
     let refusal = |variable: &str, key: &str| {
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
         Err(refused(variable, "", &reason, "set that up in the file, or leave this out"))
     };
     for (switch, keys) in secure::SWITCHED_KEYS {
-        if secure::is_on(variables, switch)? && !has.enables_any(keys) {
+        if secure::is_on(variables, switch)? && !applied.enables_any(keys) {
             return refusal(switch, keys[0]);
         }
     }
     if let Some((variable, may_be_off)) = secure::requires_login(variables)? {
         let is_decided =
-            |key: &&str| has.enables_any(&[key]) || may_be_off && has.value(key).is_some();
+            |key: &&str| applied.enables_any(&[key]) || may_be_off && applied.value(key).is_some();
         if !names::LOGIN_REQUIREMENTS.iter().any(is_decided) {
             return refusal(variable, names::REQUIRE_SASL);
         }
     }
-    let asked = Asked::by(variables, &[])?;
-    unknown::check(&asked, has, true)?;
-    let get = |name: &str| asked.variables.get(name).map_or("", |it| it.trim());
-    let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|it| it.split_once('='));
-    let extra: Vec<_> = extra.map(|(key, it)| Setting::new(key, it, "ZOO_CFG_EXTRA")).collect();
-    let mut all = asked.settings.iter().chain(&asked.unused).chain(&extra);
-    if let Some(lost) = all.find(|it| has.lacks(&it.key, &it.value)) {
-        return refusal(&lost.variable, &lost.key);
+
+    let requested = Asked::by(variables, &[])?;
+    unknown::check(&requested, applied, true)?;
+    let get = |name: &str| requested.variables.get(name).map_or("", |value| value.trim());
+    let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|entry| entry.split_once('='));
+    let extra: Vec<_> =
+        extra.map(|(key, value)| Setting::new(key, value, "ZOO_CFG_EXTRA")).collect();
+    let mut all = requested.settings.iter().chain(&requested.unused).chain(&extra);
+    if let Some(ignored) = all.find(|setting| applied.lacks(&setting.key, &setting.value)) {
+        return refusal(&ignored.variable, &ignored.key);
     }
+
     let list = get("ZOO_SERVERS");
     let has_several =
-        list::file(list).is_some() || servers::lines(list).is_ok_and(|it| it.len() > 1);
-    if has_several && !has.has_members() {
+        list::file(list).is_some() || servers::lines(list).is_ok_and(|lines| lines.len() > 1);
+    if has_several && !applied.has_members() {
         let name = if variables.contains_key("ZOO_SERVERS") { "ZOO" } else { "ZOOKEEPER" };
         return refusal(&format!("{name}_SERVERS"), "server.N");
     }
@@ -97,7 +108,7 @@ pub fn check_unused_file(
     }
     let name = file.display();
     let remedy = format!("to use it, set ZOO_CONF_DIR={}", directory.display());
-    let lost = AppliedSettings::read(&file, &Variables::new()).and_then(|unused| {
+    let ignored = AppliedSettings::read(&file, &Variables::new()).and_then(|unused| {
         if unused.is_ensemble() && !applied.is_ensemble() {
             return Some("server.N");
         }
@@ -105,7 +116,7 @@ pub fn check_unused_file(
             .map(|key| key.name)
             .find(|key| unused.value(key).is_some_and(|value| applied.lacks(key, value)))
     });
-    match lost {
+    match ignored {
         Some(key) => Err(format!("{name} sets {key}, but the server does not read it; {remedy}")),
         None => Ok(Some(format!("{name} has no effect; {remedy}"))),
     }

@@ -106,11 +106,11 @@ impl Host {
     /// Asks the kernel.
     pub fn here() -> Host {
         let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
-        let found = nix::ifaddrs::getifaddrs().into_iter().flatten();
-        let addresses = found.filter_map(|interface| {
+        let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
+        let addresses = interfaces.filter_map(|interface| {
             let address = interface.address?;
-            let v4 = address.as_sockaddr_in().map(|a| std::net::IpAddr::V4(a.ip()));
-            v4.or_else(|| address.as_sockaddr_in6().map(|a| std::net::IpAddr::V6(a.ip())))
+            let v4 = address.as_sockaddr_in().map(|socket| std::net::IpAddr::V4(socket.ip()));
+            v4.or_else(|| address.as_sockaddr_in6().map(|socket| std::net::IpAddr::V6(socket.ip())))
         });
         let addresses = addresses.filter(|ip| !ip.is_loopback()).collect();
         Host { name, addresses }
@@ -120,8 +120,8 @@ impl Host {
     fn ordinal(&self) -> Option<i64> {
         let label = self.name.split('.').next().unwrap_or_default();
         let (_, digits) = label.rsplit_once('-')?;
-        let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-        if plain { digits.parse().ok() } else { None }
+        let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+        if is_number { digits.parse().ok() } else { None }
     }
 
     /// Whether a host in a server's line is this one: by its address, its name, or the first part
@@ -130,8 +130,9 @@ impl Host {
         match host.parse::<std::net::IpAddr>() {
             Ok(ip) => self.addresses.contains(&ip),
             Err(_) => {
-                let first = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
-                !self.name.is_empty() && first(host) == first(&self.name)
+                let first_label =
+                    |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
+                !self.name.is_empty() && first_label(host) == first_label(&self.name)
             }
         }
     }
@@ -156,14 +157,14 @@ struct Lines(Vec<(String, String)>);
 
 impl Lines {
     /// Adds a line as it was given.
-    fn add(&mut self, line: &str, from: &str) {
-        self.0.push((line.to_owned(), from.to_owned()));
+    fn add(&mut self, line: &str, variable: &str) {
+        self.0.push((line.to_owned(), variable.to_owned()));
     }
 
-    fn set(&mut self, key: &str, value: &str, from: &str) {
+    fn set(&mut self, key: &str, value: &str, variable: &str) {
         let mut line = Document::default();
         line.set(key, value);
-        self.add(String::from_utf8_lossy(&line.bytes()).trim_end(), from);
+        self.add(String::from_utf8_lossy(&line.bytes()).trim_end(), variable);
     }
 
     fn text(&self) -> String {
@@ -173,7 +174,7 @@ impl Lines {
 
     /// The variable that a line of the text comes from; the first line is 1, and a comment.
     fn variable(&self, line: usize) -> Option<String> {
-        self.0.get(line.checked_sub(2)?).map(|(_, from)| from.clone())
+        self.0.get(line.checked_sub(2)?).map(|(_, variable)| variable.clone())
     }
 }
 
@@ -190,8 +191,8 @@ fn member(line: &str) -> Option<Member> {
     let server = Server::parse(rest, &LENIENT).ok();
     Some(Member {
         id: id.trim().parse().ok()?,
-        host: server.as_ref().map_or(String::new(), |it| it.addresses[0].host.clone()),
-        client_port: server.and_then(|it| Some(it.client?.port)),
+        host: server.as_ref().map_or(String::new(), |server| server.addresses[0].host.clone()),
+        client_port: server.and_then(|server| Some(server.client?.port)),
     })
 }
 
@@ -211,7 +212,10 @@ fn failed(path: &Path, variable: &str, error: &std::io::Error) -> String {
 /// A small file, if it is there.
 fn read(path: &Path) -> Option<String> {
     let length = fs::metadata(path).ok()?.len();
-    let bytes = if length > FILE_BYTES_MAX { return None } else { fs::read(path).ok()? };
+    if length > FILE_BYTES_MAX {
+        return None;
+    }
+    let bytes = fs::read(path).ok()?;
     String::from_utf8(without_mark(&bytes).ok()?.to_owned()).ok()
 }
 
@@ -226,6 +230,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     } else {
         generate(variables, host, &[])?
     };
+
     // The server itself reports an invalid file, invalid directories and a missing ID.
     let Some(applied) = AppliedSettings::read(&prepared.config, variables) else {
         return Ok(prepared);
@@ -238,6 +243,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     for scripts in BTreeSet::from([directory, Path::new(BITNAMI_CONF_DIR)]) {
         prepared.remarks.extend(java_env::check(scripts, &applied)?);
     }
+
     let Some([data, log]) = applied.directories() else { return Ok(prepared) };
     for used in BTreeSet::from([&data, &log]) {
         ownership::check(used)?;
@@ -246,6 +252,7 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     if is_mounted {
         prepared.remarks.extend(write_first_id(&data, variables).err());
     }
+
     if let Some(runtime) = health::fallback_runtime_directory(&applied, variables) {
         match create_dirs(&runtime) {
             Ok(()) => prepared.runtime_directory = Some(runtime),
@@ -258,26 +265,28 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
 }
 
 fn conf_dir(variables: &Variables) -> &Path {
-    let named = variables.get("ZOO_CONF_DIR").map(|it| it.trim()).filter(|it| !it.is_empty());
+    let named =
+        variables.get("ZOO_CONF_DIR").map(|value| value.trim()).filter(|value| !value.is_empty());
     Path::new(named.unwrap_or(CONF_DIR))
 }
 
 /// Generates the configuration file from the variables, without the `rejected` settings.
 fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prepared, String> {
-    let mut asked = Asked::by(given, rejected)?;
-    let variables = &asked.variables.clone();
-    let get = |name: &str| variables.get(name).map(|v| v.trim());
-    let [data, log] = directories::choose(&mut asked)?;
-    if let Some(reason) = unusable_confluent_id(given, &asked, &data) {
+    let mut requested = Asked::by(given, rejected)?;
+    let variables = &requested.variables.clone();
+    let get = |name: &str| variables.get(name).map(|value| value.trim());
+    let [data, log] = directories::choose(&mut requested)?;
+    if let Some(reason) = unusable_confluent_id(given, &requested, &data) {
         let mut reduced = given.clone();
         reduced.remove(CONFLUENT_ID);
         let remark = format!("${CONFLUENT_ID} has no effect: {reason}");
-        return generate(&reduced, host, rejected).map(|it| it.with_remark(remark));
+        return generate(&reduced, host, rejected).map(|prepared| prepared.with_remark(remark));
     }
-    let extra = extra_members(&asked);
+
+    let extra = extra_members(&requested);
     let list = match get("ZOO_SERVERS") {
         Some(list) => list.to_owned(),
-        None if extra.is_empty() && !has_plain_port(&asked) => "localhost".to_owned(),
+        None if extra.is_empty() && !has_plain_port(&requested) => "localhost".to_owned(),
         None if extra.is_empty() => "server.1=localhost:2888:3888;2181".to_owned(),
         None => extra.join(" "),
     };
@@ -288,35 +297,41 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
         Some(file) => list::at_start(file, &config, given_id, host)?,
         None => server_lines(&list)?,
     };
+
     let mut secure = secure::from(variables, &conf)?;
-    secure.settings.iter().try_for_each(|setting| asked.overrule(setting))?;
-    secure.hide_passwords(&mut asked.settings, &conf);
+    for setting in &secure.settings {
+        requested.overrule(setting)?;
+    }
+    secure.hide_passwords(&mut requested.settings, &conf);
     fs::create_dir_all(&conf).map_err(|error| failed(&conf, "ZOO_DATA_DIR", &error))?;
     fs::create_dir_all(&log).map_err(|error| failed(&log, "ZOO_DATA_LOG_DIR", &error))?;
 
-    let id = identity(given_id, &servers, &data, host)?;
-    let before = read(&config);
-    let lines = lines(&asked, &servers, [&data, &log], id, before.as_deref());
+    let id = determine_id(given_id, &servers, &data, host)?;
+    let previous = read(&config);
+    let lines = lines(&requested, &servers, [&data, &log], id, previous.as_deref());
     let text = lines.text();
-    lost::check_written(&text, &mut asked)?;
+    lost::check_written(&text, &mut requested)?;
+
     // Loading the settings needs these files. They are removed again if the settings are refused.
     secure.write(&conf)?;
     let path = data.join("myid");
-    let fresh = !path.exists();
-    if fresh {
-        write_text(&path, &format!("{id}\n")).map_err(|e| failed(&path, "ZOO_DATA_DIR", &e))?;
+    let is_new_id = !path.exists();
+    if is_new_id {
+        write_text(&path, &format!("{id}\n"))
+            .map_err(|error| failed(&path, "ZOO_DATA_DIR", &error))?;
     }
+
     // The server itself waits for a name that does not resolve yet.
     if let Err(refusal) = load_bytes(&config, text.as_bytes())
         && !refusal.may_pass
     {
         secure::forget(&conf)?;
-        if fresh {
-            fs::remove_file(&path).map_err(|e| failed(&path, "ZOO_DATA_DIR", &e))?;
+        if is_new_id {
+            fs::remove_file(&path).map_err(|error| failed(&path, "ZOO_DATA_DIR", &error))?;
         }
-        let refusal = by_variable(refusal, &lines);
+        let refusal = attribute_to_variable(refusal, &lines);
         if let Origin::Environment(variable) = &refusal.origin
-            && let Some(setting) = asked.dispensable(variable, refusal.key())
+            && let Some(setting) = requested.dispensable(variable, refusal.key())
         {
             return match generate(given, host, &[rejected, &[setting]].concat()) {
                 Ok(prepared) => Ok(prepared.with_remark(format!("ignoring {refusal}"))),
@@ -325,21 +340,22 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
         }
         return Err(refusal.to_string());
     }
-    if before.as_deref() != Some(&text) {
+
+    if previous.as_deref() != Some(&text) {
         write_settings(&config, &text)?;
     }
-    Ok(Prepared::new(config, [asked.remarks, secure.remarks].concat()))
+    Ok(Prepared::new(config, [requested.remarks, secure.remarks].concat()))
 }
 
 /// Confluent's image opens only the ports that are named.
-fn has_plain_port(asked: &Asked) -> bool {
-    let is_named = |key| asked.value_of(key).is_some();
-    !asked.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
+fn has_plain_port(requested: &Asked) -> bool {
+    let is_named = |key| requested.value_of(key).is_some();
+    !requested.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
 }
 
 /// Returns the `server.N` lines in `ZOO_CFG_EXTRA`.
-fn extra_members(asked: &Asked) -> Vec<&str> {
-    let extra = asked.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
+fn extra_members(requested: &Asked) -> Vec<&str> {
+    let extra = requested.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
     extra.split_whitespace().filter(|entry| entry.starts_with("server.")).collect()
 }
 
@@ -347,11 +363,11 @@ fn extra_members(asked: &Asked) -> Vec<&str> {
 ///
 /// With Confluent's member list, a mismatch remains an error. It means that an older image has
 /// ignored both variables, and has run each member as a separate standalone server.
-fn unusable_confluent_id(given: &Variables, asked: &Asked, data: &Path) -> Option<String> {
-    let id = asked.variables.get(CONFLUENT_ID)?.trim().parse::<i64>();
-    let members = asked.variables.get("ZOO_SERVERS");
+fn unusable_confluent_id(given: &Variables, requested: &Asked, data: &Path) -> Option<String> {
+    let id = requested.variables.get(CONFLUENT_ID)?.trim().parse::<i64>();
+    let members = requested.variables.get("ZOO_SERVERS");
     let is_ensemble =
-        members.is_some_and(|list| servers::lines(list).map_or(true, |it| it.len() > 1));
+        members.is_some_and(|list| servers::lines(list).map_or(true, |lines| lines.len() > 1));
     if is_ensemble && !given.contains_key("ZOO_SERVERS") {
         return None;
     }
@@ -366,7 +382,9 @@ fn write_first_id(data: &Path, variables: &Variables) -> Result<(), String> {
     if path.exists() || data.join(AGENT_SUBDIRECTORY).exists() {
         return Ok(());
     }
-    let get = |name: &str| variables.get(name).map(|v| v.trim()).filter(|v| !v.is_empty());
+    let get = |name: &str| {
+        variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    };
     let other = get("ZOO_SERVER_ID").or(get(CONFLUENT_ID));
     let Some(id) = variables::id(get("ZOO_MY_ID"), other)? else { return Ok(()) };
     let written = create_dirs(data).and_then(|()| write_text(&path, &format!("{id}\n")));
@@ -374,9 +392,8 @@ fn write_first_id(data: &Path, variables: &Variables) -> Result<(), String> {
 }
 
 fn server_lines(list: &str) -> Result<Vec<String>, String> {
-    servers::lines(list).map_err(|(entry, reason, remedy)| {
-        refused("ZOO_SERVERS", "", &format!("{entry}: {reason}"), remedy)
-    })
+    servers::lines(list)
+        .map_err(|error| refused("ZOO_SERVERS", "", &error.to_string(), servers::FORMAT_HINT))
 }
 
 /// Durably, because the next start may need the list in them.
@@ -395,7 +412,7 @@ fn write_text(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Replaces the line number in a refusal by the variable.
-fn by_variable(refusal: Refusal, lines: &Lines) -> Refusal {
+fn attribute_to_variable(refusal: Refusal, lines: &Lines) -> Refusal {
     let origin = match &refusal.origin {
         Origin::File(_, line) => lines.variable(*line).map(Origin::Environment),
         _ => None,
@@ -406,7 +423,7 @@ fn by_variable(refusal: Refusal, lines: &Lines) -> Refusal {
 
 /// This server's id, from the first of: `myid` on the volume, `ZOO_MY_ID`, the only server line,
 /// the line with this host, the StatefulSet ordinal plus 1.
-fn identity(
+fn determine_id(
     given: Option<i64>,
     servers: &[String],
     data: &Path,
@@ -414,31 +431,33 @@ fn identity(
 ) -> Result<i64, String> {
     let path = data.join("myid");
     if path.exists() {
-        let kept = stored_id(data).ok_or_else(|| {
+        let stored = stored_id(data).ok_or_else(|| {
             let remedy = "write this server's number into it, or remove it";
             refused("ZOO_DATA_DIR", "", &format!("{}: no whole number", path.display()), remedy)
         })?;
         return match given {
-            Some(id) if id != kept => {
+            Some(id) if id != stored => {
                 let reason =
-                    format!("{} says {kept}: these are another member's data", path.display());
+                    format!("{} says {stored}: these are another member's data", path.display());
                 let remedy = "mount this member's volume, or give its number";
                 Err(refused("ZOO_MY_ID", &id.to_string(), &reason, remedy))
             }
-            _ => Ok(kept),
+            _ => Ok(stored),
         };
     }
     if let Some(id) = given {
         return Ok(id);
     }
+
     let members: Vec<Member> = servers.iter().filter_map(|line| member(line)).collect();
     if let [only] = &members[..] {
         return Ok(only.id);
     }
-    let mut mine = members.iter().filter(|member| host.is(&member.host));
-    if let (Some(member), None) = (mine.next(), mine.next()) {
+    let mut matching = members.iter().filter(|member| host.is(&member.host));
+    if let (Some(member), None) = (matching.next(), matching.next()) {
         return Ok(member.id);
     }
+
     let by_ordinal = host.ordinal().map(|ordinal| ordinal + 1);
     match by_ordinal.filter(|id| members.iter().any(|member| member.id == *id)) {
         Some(id) => Ok(id),
@@ -450,58 +469,78 @@ fn identity(
 }
 
 fn lines(
-    asked: &Asked,
+    requested: &Asked,
     servers: &[String],
     [data, log]: [&Path; 2],
     id: i64,
-    before: Option<&str>,
+    previous: Option<&str>,
 ) -> Lines {
-    let get = |name: &str| asked.variables.get(name).map(|v| v.trim());
+    let get = |name: &str| requested.variables.get(name).map(|value| value.trim());
     let mut lines = Lines(Vec::new());
     lines.set("dataDir", &data.to_string_lossy(), "ZOO_DATA_DIR");
     lines.set("dataLogDir", &log.to_string_lossy(), "ZOO_DATA_LOG_DIR");
+
     // A key in `ZOO_CFG_EXTRA` wins; with both lines there would be a warning.
     let extra: Vec<&str> = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace().collect();
     let in_extra =
-        |key: &str| extra.iter().rev().find_map(|it| it.strip_prefix(key)?.strip_prefix('='));
-    let value_of = |key: &str| in_extra(key).or(asked.value_of(key));
+        |key: &str| extra.iter().rev().find_map(|entry| entry.strip_prefix(key)?.strip_prefix('='));
+    let value_of = |key: &str| in_extra(key).or(requested.value_of(key));
     let stays_member =
-        get("ZOO_SERVERS").and_then(list::file).is_some() && before.is_some_and(list::is_member);
-    for (key, value) in asked.defaults().filter(|(key, _)| value_of(key).is_none()) {
+        get("ZOO_SERVERS").and_then(list::file).is_some() && previous.is_some_and(list::is_member);
+    for (key, value) in requested.defaults().filter(|(key, _)| value_of(key).is_none()) {
         let value = if stays_member && key == "standaloneEnabled" { "false" } else { value };
         lines.set(key, value, "ZOO_SERVERS");
     }
-    let is_dynamic = value_of("reconfigEnabled").is_some_and(|it| it.eq_ignore_ascii_case("true"));
-    let reconfigured = kept_members(before).filter(|_| is_dynamic);
-    for Setting { key, value, variable } in &asked.settings {
+
+    let is_dynamic =
+        value_of("reconfigEnabled").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let reconfigured = if is_dynamic { kept_members(previous) } else { None };
+    for Setting { key, value, variable } in &requested.settings {
         if in_extra(key).is_none() && !(reconfigured.is_some() && keys::is_server_list_key(key)) {
             lines.set(key, value, variable);
         }
     }
+
     match &reconfigured {
         Some(kept) => {
-            let kept = kept.iter().filter(|(key, _)| value_of(key).is_none());
-            kept.for_each(|(key, value)| lines.set(key, value, "ZOO_DATA_DIR"));
+            for (key, value) in kept {
+                if value_of(key).is_none() {
+                    lines.set(key, value, "ZOO_DATA_DIR");
+                }
+            }
         }
         None => {
             let me = servers.iter().filter_map(|line| member(line)).find(|member| member.id == id);
-            let named = me.is_some_and(|member| member.client_port.is_some());
-            if !named && value_of("clientPort").is_none() && has_plain_port(asked) {
+            let has_client_port = me.is_some_and(|member| member.client_port.is_some());
+            if !has_client_port && value_of("clientPort").is_none() && has_plain_port(requested) {
                 lines.set("clientPort", &CLIENT_PORT.to_string(), "ZOO_PORT");
             }
-            let once = servers.iter().filter(|line| !extra.contains(&line.as_str()));
-            once.for_each(|line| lines.add(line, "ZOO_SERVERS"));
+            for line in servers {
+                if !extra.contains(&line.as_str()) {
+                    lines.add(line, "ZOO_SERVERS");
+                }
+            }
         }
     }
-    extra.iter().for_each(|entry| lines.add(entry, "ZOO_CFG_EXTRA"));
+    for entry in &extra {
+        lines.add(entry, "ZOO_CFG_EXTRA");
+    }
     lines
 }
 
 /// The keys of the previous settings file that hold the membership made by reconfigs, with their values.
-fn kept_members(before: Option<&str>) -> Option<Vec<(&'static str, String)>> {
-    let before = Document::parse(before?.as_bytes()).ok()?;
-    let kept = ["dynamicConfigFile", "clientPort"].map(|key| Some((key, before.path(key)?)));
-    Path::new(&kept[0].as_ref()?.1).is_file().then(|| kept.into_iter().flatten().collect())
+fn kept_members(previous: Option<&str>) -> Option<Vec<(&'static str, String)>> {
+    let previous = Document::parse(previous?.as_bytes()).ok()?;
+    let dynamic_file = previous.path("dynamicConfigFile")?;
+    if !Path::new(&dynamic_file).is_file() {
+        return None;
+    }
+
+    let mut kept = vec![("dynamicConfigFile", dynamic_file)];
+    if let Some(port) = previous.path("clientPort") {
+        kept.push(("clientPort", port));
+    }
+    Some(kept)
 }
 
 #[cfg(test)]

@@ -13,7 +13,9 @@ use zk_config::stored_data::AGENT_SUBDIRECTORY;
 /// A message with the owner and the remedy.
 pub fn check(directory: &Path) -> Result<(), String> {
     let files = directory.join(AGENT_SUBDIRECTORY);
-    let Some(existing) = files.ancestors().find(|it| it.exists()) else { return Ok(()) };
+    let Some(existing) = files.ancestors().find(|ancestor| ancestor.exists()) else {
+        return Ok(());
+    };
     match remedy(existing) {
         Some(remedy) if access(existing, AccessFlags::W_OK) == Err(Errno::EACCES) => {
             Err(format!("cannot write to {}: {remedy}", directory.display()))
@@ -25,8 +27,9 @@ pub fn check(directory: &Path) -> Result<(), String> {
 /// Returns the remedy if `path`, or its nearest existing parent, belongs to another user.
 pub fn remedy(path: &Path) -> Option<String> {
     // If only the root directory exists, no volume is mounted.
-    let mut parents = path.ancestors().filter(|it| it.parent().is_some());
-    let (existing, metadata) = parents.find_map(|it| Some((it, it.metadata().ok()?)))?;
+    let mut parents = path.ancestors().filter(|ancestor| ancestor.parent().is_some());
+    let (existing, metadata) =
+        parents.find_map(|ancestor| Some((ancestor, ancestor.metadata().ok()?)))?;
     let owner = UserAndGroup { user: metadata.uid(), group: metadata.gid() };
     let server = UserAndGroup { user: geteuid().as_raw(), group: getegid().as_raw() };
     remedy_for(existing, owner, server)

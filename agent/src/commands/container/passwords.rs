@@ -51,11 +51,13 @@ fn server_command(config: &Path) -> Result<Command, Error> {
 /// The variables of the container that hold a password, by their name or as a line of the settings.
 fn secrets(variables: &Variables) -> Vec<&str> {
     // The path of a list may well have the word "secret" in it.
-    let is_ours =
+    let is_image_variable =
         |name: &str| name.starts_with("ZOO") || ["KAFKA_OPTS", "EXTRA_ARGS"].contains(&name);
-    let ours = variables.iter().filter(|(name, _)| is_ours(name) && *name != "ZOO_SERVERS");
-    let found = ours.filter(|(name, value)| is_secret(&name.replace('_', "")) || is_secret(value));
-    found.map(|(name, _)| name.as_str()).collect()
+    let candidates =
+        variables.iter().filter(|(name, _)| is_image_variable(name) && *name != "ZOO_SERVERS");
+    let secrets =
+        candidates.filter(|(name, value)| is_secret(&name.replace('_', "")) || is_secret(value));
+    secrets.map(|(name, _)| name.as_str()).collect()
 }
 
 #[cfg(test)]

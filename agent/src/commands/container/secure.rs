@@ -78,15 +78,15 @@ const USERS_SECRET: &str = "sasl-users";
 const QUORUM_SECRET: &str = "quorum-jaas";
 
 /// The port for TLS of Bitnami's image.
-const PORT: &str = "3181";
+const DEFAULT_TLS_PORT: &str = "3181";
 
 /// Whether a variable is one of these, or names a file with the value of one.
 pub fn knows(name: &str) -> bool {
-    let is_one = |name: &str| {
+    let is_known = |name: &str| {
         UNUSED.contains(&name)
             || DETAILS.iter().any(|(switch, names)| *switch == name || names.contains(&name))
     };
-    is_one(name) || name.strip_suffix("_FILE").is_some_and(is_one)
+    is_known(name) || name.strip_suffix("_FILE").is_some_and(is_known)
 }
 
 /// The settings that the variables give.
@@ -128,8 +128,12 @@ fn forbids_anonymous(variables: &Variables) -> Result<bool, String> {
 
 /// The variable that requires a login, and whether the settings may overrule it.
 pub fn requires_login(variables: &Variables) -> Result<Option<(&'static str, bool)>, String> {
-    let strict = forbids_anonymous(variables)?.then_some((ANONYMOUS, false));
-    Ok(strict.or(is_on(variables, SASL)?.then_some((SASL, true))))
+    let is_strict = forbids_anonymous(variables)?;
+    let has_sasl = is_on(variables, SASL)?;
+    if is_strict {
+        return Ok(Some((ANONYMOUS, false)));
+    }
+    Ok(has_sasl.then_some((SASL, true)))
 }
 
 impl Secure {
@@ -140,7 +144,7 @@ impl Secure {
     fn add_tls(&mut self, variables: &Variables) -> Result<(), String> {
         self.add(
             "secureClientPort",
-            value(variables, TLS_PORT)?.as_deref().unwrap_or(PORT),
+            value(variables, TLS_PORT)?.as_deref().unwrap_or(DEFAULT_TLS_PORT),
             TLS_PORT,
         );
         self.add_stores(variables, "ssl.", TLS_AUTH, STORES)
@@ -158,8 +162,9 @@ impl Secure {
         auth: &str,
         [key, key_password, trust, trust_password]: [&str; 4],
     ) -> Result<(), String> {
-        let asks = value(variables, auth)?.unwrap_or_else(|| "need".to_owned());
-        self.add(&format!("{family}clientAuth"), &asks, auth);
+        let client_auth = value(variables, auth)?.unwrap_or_else(|| "need".to_owned());
+        self.add(&format!("{family}clientAuth"), &client_auth, auth);
+
         let mut store = |name: &str, store, password| {
             let Some(path) = value(variables, store)? else { return Ok(false) };
             self.add(&format!("{family}{name}.location"), &path, store);
@@ -173,15 +178,17 @@ impl Secure {
             }
             Ok::<bool, String>(true)
         };
+
         if !store("keyStore", key, key_password)? {
             let remedy = "name the file with the server's certificate and key";
             return Err(refused(key, "", "not given, and TLS needs it", remedy));
         }
-        let needs_trust = auth == PEER_AUTH || !asks.eq_ignore_ascii_case("none");
+        let needs_trust = auth == PEER_AUTH || !client_auth.eq_ignore_ascii_case("none");
         if !store("trustStore", trust, trust_password)? && needs_trust {
             let reason = "not given, and the other side has to show a certificate";
-            let or = if auth == TLS_AUTH { ", or set $ZOO_TLS_CLIENT_AUTH=none" } else { "" };
-            let remedy = format!("name the file with the certificates of the CA{or}");
+            let alternative =
+                if auth == TLS_AUTH { ", or set $ZOO_TLS_CLIENT_AUTH=none" } else { "" };
+            let remedy = format!("name the file with the certificates of the CA{alternative}");
             return Err(refused(trust, "", reason, &remedy));
         }
         Ok(())
@@ -200,7 +207,7 @@ impl Secure {
 
     fn add_sasl(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
         let users = users(variables, [USERS, PASSWORDS], "client")?;
-        let lines = users.iter().map(|(name, word)| format!("{name}:{word}\n"));
+        let lines = users.iter().map(|(name, password)| format!("{name}:{password}\n"));
         self.secrets.push((USERS_SECRET, lines.collect()));
         let provider = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
         self.add("authProvider.1", provider, SASL);
@@ -213,32 +220,35 @@ impl Secure {
 
     /// Each server authenticates, and requires that of all others.
     fn add_quorum(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
-        let own = |name, what: &str| {
-            let remedy = format!("give {what} by which this server joins the others");
+        let required = |name, description: &str| {
+            let remedy = format!("give {description} by which this server joins the others");
             value(variables, name)?.ok_or_else(|| refused(name, "", "not given", &remedy))
         };
-        let (user, password) = (own(OWN_USER, "the user")?, own(OWN_PASSWORD, "the password")?);
+        let user = required(OWN_USER, "the user")?;
+        let password = required(OWN_PASSWORD, "the password")?;
         let others = users(variables, [QUORUM_USERS, QUORUM_PASSWORDS], "server")?;
-        for (name, word) in [(OWN_PASSWORD, &password)]
-            .into_iter()
-            .chain(others.iter().map(|(_, word)| (QUORUM_PASSWORDS, word)))
-        {
-            if word.contains("${") {
+        let mut passwords = vec![(OWN_PASSWORD, &password)];
+        passwords.extend(others.iter().map(|(_, password)| (QUORUM_PASSWORDS, password)));
+        for (name, password) in passwords {
+            if password.contains("${") {
                 let remedy = "leave the two characters ${ out of the password";
                 return Err(refused(name, "", "a JAAS file has a property there", remedy));
             }
         }
+
         let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
-        let users = others.iter().map(|(name, word)| {
-            format!("\n  {}={}", quoted(&format!("user_{name}")), quoted(word))
+        let users = others.iter().map(|(name, password)| {
+            format!("\n  {}={}", quoted(&format!("user_{name}")), quoted(password))
         });
-        let (user, password) = (quoted(&user), quoted(&password));
+        let user = quoted(&user);
+        let password = quoted(&password);
         let jaas = format!(
-            "QuorumServer {{\n  {module}{};\n}};\nQuorumLearner {{\n  {module}\n  username={user}\n  \
-             password={password};\n}};\n",
+            "QuorumServer {{\n  {module}{};\n}};\nQuorumLearner {{\n  {module}\n  \
+             username={user}\n  password={password};\n}};\n",
             users.collect::<String>()
         );
         self.secrets.push((QUORUM_SECRET, jaas));
+
         let path = conf.join(QUORUM_SECRET).display().to_string();
         self.add("java.security.auth.login.config", &path, QUORUM);
         for key in [
@@ -300,28 +310,36 @@ fn file_or_text<'a>(variables: &'a Variables, name: &str) -> Option<Given<'a>> {
 /// or "server".
 fn users(
     variables: &Variables,
-    [names, words]: [&str; 2],
-    who: &str,
+    [users_variable, passwords_variable]: [&str; 2],
+    role: &str,
 ) -> Result<Vec<(String, String)>, String> {
     let list = |name| -> Result<Vec<String>, String> {
         let text = value(variables, name)?.unwrap_or_default();
         let words = text.split(|c: char| c.is_whitespace() || [',', ';'].contains(&c));
         Ok(words.filter(|word| !word.is_empty()).map(str::to_owned).collect())
     };
-    let (users, passwords) = (list(names)?, list(words)?);
+    let users = list(users_variable)?;
+    let passwords = list(passwords_variable)?;
+
     if users.is_empty() {
-        let remedy = format!("name them between commas, and give their passwords by ${words}");
-        let reason = format!("not given, and no {who} could authenticate");
-        return Err(refused(names, "", &reason, &remedy));
+        let remedy =
+            format!("name them between commas, and give their passwords by ${passwords_variable}");
+        let reason = format!("not given, and no {role} could authenticate");
+        return Err(refused(users_variable, "", &reason, &remedy));
     }
     if users.len() != passwords.len() {
         let reason = format!("{} passwords for {} users", passwords.len(), users.len());
         let remedy = "give one for each user; a comma, semicolon or blank ends a password";
-        return Err(refused(words, "", &reason, remedy));
+        return Err(refused(passwords_variable, "", &reason, remedy));
     }
-    if let Some(odd) = users.iter().find(|name| name.contains(':') || name.starts_with('#')) {
+    if let Some(invalid) = users.iter().find(|name| name.contains(':') || name.starts_with('#')) {
         let remedy = "leave out the colon, or the # at the beginning";
-        return Err(refused(names, "", &format!("{odd} cannot be a user's name"), remedy));
+        return Err(refused(
+            users_variable,
+            "",
+            &format!("{invalid} cannot be a user's name"),
+            remedy,
+        ));
     }
     Ok(users.into_iter().zip(passwords).collect())
 }
@@ -337,7 +355,8 @@ pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String
         None => return Ok(None),
         Some(Given::Text(text)) => text.to_owned(),
         Some(Given::File(path)) => read(&path).ok_or_else(|| {
-            let (name, path) = (format!("{name}_FILE"), path.display().to_string());
+            let name = format!("{name}_FILE");
+            let path = path.display().to_string();
             refused(&name, &path, "it cannot be read as a text", "name a file with the value")
         })?,
     };
@@ -369,11 +388,11 @@ mod tests {
         given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
-    fn made(given: &[(&str, &str)]) -> Result<Vec<String>, String> {
+    fn generated_lines(given: &[(&str, &str)]) -> Result<Vec<String>, String> {
         let mut secure = from(&variables(given), Path::new("/d/conf"))?;
         let mut settings = std::mem::take(&mut secure.settings);
         secure.hide_passwords(&mut settings, Path::new("/d/conf"));
-        Ok(settings.iter().map(|it| format!("{}={}", it.key, it.value)).collect())
+        Ok(settings.iter().map(|setting| format!("{}={}", setting.key, setting.value)).collect())
     }
 
     #[test]
@@ -381,30 +400,34 @@ mod tests {
         let stores = [(TLS, "true"), (KEY_STORE, "/k.jks"), (TRUST_STORE, "/t.jks")];
         let text = ["secureClientPort=3181", "ssl.clientAuth=need"];
         let paths = ["ssl.keyStore.location=/k.jks", "ssl.trustStore.location=/t.jks"];
-        assert_eq!(made(&stores).unwrap(), [text, paths].concat());
+        assert_eq!(generated_lines(&stores).unwrap(), [text, paths].concat());
         let more = [
             (TLS_PORT, "2281"),
             (TLS_AUTH, "none"),
             (KEY_PASSWORD, "hidden"),
             ("ZOO_TLS_CLIENT_TRUSTSTORE_PASSWORD_FILE", "/run/secrets/t"),
         ];
-        let lines = made(&[&stores[..], &more].concat()).unwrap();
+        let lines = generated_lines(&[&stores[..], &more].concat()).unwrap();
         assert_eq!(lines[..2], ["secureClientPort=2281", "ssl.clientAuth=none"]);
         assert_eq!(lines[3], "ssl.keyStore.passwordPath=/d/conf/tls-keystore-password");
         assert_eq!(lines[5], "ssl.trustStore.passwordPath=/run/secrets/t");
-        assert!(made(&[stores[0], stores[1], more[1]]).is_ok(), "no client shows a certificate");
+        assert!(
+            generated_lines(&[stores[0], stores[1], more[1]]).is_ok(),
+            "no client shows a certificate"
+        );
         let [key, password, trust, _] = PEER_STORES;
         let between = [(PEER_TLS, "yes"), (key, "/k"), (password, "hidden"), (trust, "/t")];
-        let wanted = "sslQuorum=true ssl.quorum.clientAuth=need ssl.quorum.keyStore.location=/k \
+        let expected = "sslQuorum=true ssl.quorum.clientAuth=need ssl.quorum.keyStore.location=/k \
             ssl.quorum.keyStore.passwordPath=/d/conf/quorum-keystore-password \
             ssl.quorum.trustStore.location=/t";
-        assert_eq!(made(&between).unwrap().join(" "), wanted);
+        assert_eq!(generated_lines(&between).unwrap().join(" "), expected);
     }
 
     #[test]
     fn what_would_leave_the_server_open_is_refused() {
-        let (on, users) = ((SASL, "yes"), (USERS, "ann,bob"));
-        for (given, start) in [
+        let on = (SASL, "yes");
+        let users = (USERS, "ann,bob");
+        for (given, prefix) in [
             (vec![(TLS, "yes")], "$ZOO_TLS_CLIENT_KEYSTORE_FILE: not given, and TLS needs it; "),
             (vec![(TLS, "yes"), (KEY_STORE, "/k")], "$ZOO_TLS_CLIENT_TRUSTSTORE_FILE: not given"),
             (vec![(TLS, "ture")], "$ZOO_TLS_CLIENT_ENABLE=ture: neither yes nor no; "),
@@ -416,8 +439,8 @@ mod tests {
                 "$ZOO_SERVER_PASSWORDS_FILE=/none: it cannot be read as a text; ",
             ),
         ] {
-            let told = made(&given).unwrap_err();
-            assert!(told.starts_with(start) && !told.contains("hidden"), "{given:?}: {told}");
+            let error = generated_lines(&given).unwrap_err();
+            assert!(error.starts_with(prefix) && !error.contains("hidden"), "{given:?}: {error}");
         }
         let off = from(&variables(&[users, (SASL, "no")]), Path::new("/d")).unwrap();
         assert!(off.settings.is_empty());
@@ -460,10 +483,10 @@ mod tests {
         assert_eq!(option("QuorumServer", "user_old").as_deref(), Some("other"));
         assert_eq!(option("QuorumLearner", "username").as_deref(), Some("zk"));
         assert_eq!(option("QuorumLearner", "password").as_deref(), Some("hid\"den"));
-        let lines = made(&given).unwrap();
+        let lines = generated_lines(&given).unwrap();
         assert_eq!(lines[0], "java.security.auth.login.config=/d/conf/quorum-jaas");
         assert_eq!(lines[3], "quorum.auth.serverRequireSasl=true");
-        for (without, start) in [
+        for (without, prefix) in [
             (1, "$ZOO_QUORUM_LEARNER_USER: not given; "),
             (2, "$ZOO_QUORUM_LEARNER_PASSWORD: not given; "),
             (3, "$ZOO_QUORUM_SERVER_USERS: not given, and no server could authenticate; "),
@@ -471,8 +494,8 @@ mod tests {
         ] {
             let mut given = given.to_vec();
             given.remove(without);
-            let told = made(&given).unwrap_err();
-            assert!(told.starts_with(start) && !told.contains("hid"), "{told}");
+            let error = generated_lines(&given).unwrap_err();
+            assert!(error.starts_with(prefix) && !error.contains("hid"), "{error}");
         }
     }
 

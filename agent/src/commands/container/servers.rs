@@ -1,42 +1,64 @@
-//! The list of servers in `ZOO_SERVERS`, in the forms that images for ZooKeeper have for it.
+//! Parses the server list in `ZOO_SERVERS`, in any format that the ZooKeeper images accept.
 //!
 //! ```text
 //! server.1=zk1:2888:3888;2181 server.2=zk2:2888:3888;2181     the official image
-//! zk1:2888:3888::1,zk2:2888:3888::2                           the number after two colons
-//! zk1:2888:3888,zk2:2888:3888                                 numbered by place, from 1
-//! zk1 zk2                                                     the same, with the usual ports
+//! zk1:2888:3888::1,zk2:2888:3888::2                           ID after two colons
+//! zk1:2888:3888,zk2:2888:3888                                 IDs by position, starting at 1
+//! zk1 zk2                                                     IDs by position, default ports
 //! ```
 //!
 //! Blanks, commas or semicolons separate the entries. An entry in none of these forms is refused.
+
+use std::fmt;
 
 use crate::settings::hosts::odd_character;
 use crate::settings::misspelt::names_a_server;
 
 /// The usual quorum and election ports.
-const PORTS: &str = "2888:3888";
+const DEFAULT_PORTS: &str = "2888:3888";
 
 /// One entry: the number that it names, if it does, and what follows `server.N=`.
-type Entry = (Option<i64>, String);
+type ServerEntry = (Option<i64>, String);
+
+/// The suggested fix for an invalid entry.
+pub const FORMAT_HINT: &str = "write each server as server.N=host:2888:3888;2181";
+
+/// An entry of the server list that cannot be used.
+#[derive(Debug)]
+pub struct InvalidServerEntry {
+    entry: String,
+    reason: &'static str,
+}
+
+impl fmt::Display for InvalidServerEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.entry, self.reason)
+    }
+}
 
 /// The lines `server.N=..` that a list means.
 ///
 /// # Errors
 /// The invalid entry, the reason and the remedy.
-pub fn lines(list: &str) -> Result<Vec<String>, (String, &'static str, &'static str)> {
-    const FORM: &str = "write each server as server.N=host:2888:3888;2181";
-    let mut entries: Vec<Entry> = Vec::new();
+pub fn lines(list: &str) -> Result<Vec<String>, InvalidServerEntry> {
+    let mut entries: Vec<ServerEntry> = Vec::new();
     for text in split(list) {
-        let entry = entry(&text).ok_or((text, "it is not a server address", FORM))?;
+        let Some(entry) = parse_entry(&text) else {
+            return Err(InvalidServerEntry { entry: text, reason: "it is not a server address" });
+        };
         entries.push(entry);
     }
+
     let numbered = entries.iter().filter(|(id, _)| id.is_some()).count();
-    if let Some((_, odd)) = entries.iter().find(|(id, _)| id.is_none())
+    if let Some((_, invalid)) = entries.iter().find(|(id, _)| id.is_none())
         && numbered > 0
     {
-        return Err((odd.clone(), "it has no number, and others have", FORM));
+        let reason = "it has no ID, but other entries do";
+        return Err(InvalidServerEntry { entry: invalid.clone(), reason });
     }
-    let lines = (1..).zip(entries).map(|(place, (id, address))| {
-        let id = id.unwrap_or(place);
+
+    let lines = (1..).zip(entries).map(|(position, (id, address))| {
+        let id = id.unwrap_or(position);
         format!("server.{id}={address}")
     });
     Ok(lines.collect())
@@ -47,19 +69,18 @@ fn split(list: &str) -> Vec<String> {
     let mut entries: Vec<String> = Vec::new();
     for word in list.split(|c: char| c.is_whitespace() || c == ',').filter(|word| !word.is_empty())
     {
-        for (at, part) in word.split(';').enumerate() {
-            match entries.last_mut().filter(|_| at > 0 && (part.is_empty() || is_client_port(part)))
-            {
-                Some(entry) => {
-                    entry.push(';');
-                    entry.push_str(part);
-                }
-                None => entries.push(part.to_owned()),
+        for (index, part) in word.split(';').enumerate() {
+            let continues_entry = index > 0 && (part.is_empty() || is_client_port(part));
+            if continues_entry && let Some(entry) = entries.last_mut() {
+                entry.push(';');
+                entry.push_str(part);
+            } else {
+                entries.push(part.to_owned());
             }
         }
     }
-    let ended = entries.iter().map(|entry| entry.trim_end_matches(';').to_owned());
-    ended.filter(|entry| !entry.is_empty()).collect()
+    let trimmed = entries.iter().map(|entry| entry.trim_end_matches(';').to_owned());
+    trimmed.filter(|entry| !entry.is_empty()).collect()
 }
 
 /// `2181`, or `host:2181`.
@@ -69,7 +90,7 @@ fn is_client_port(part: &str) -> bool {
     port.parse::<u16>().is_ok() && (bracketed || !host.contains([':', '=']))
 }
 
-fn entry(text: &str) -> Option<Entry> {
+fn parse_entry(text: &str) -> Option<ServerEntry> {
     if let Some(rest) = text.strip_prefix("server.") {
         let (id, address) = rest.split_once('=')?;
         // The settings check the address, and their refusal names the variable too.
@@ -84,8 +105,8 @@ fn entry(text: &str) -> Option<Entry> {
     if names_a_server(text) && !text.contains('=') {
         return Some((None, text.to_owned()));
     }
-    let name = !text.contains([':', '=']) && odd_character(text).is_none();
-    name.then(|| (None, format!("{text}:{PORTS}")))
+    let is_host_name = !text.contains([':', '=']) && odd_character(text).is_none();
+    is_host_name.then(|| (None, format!("{text}:{DEFAULT_PORTS}")))
 }
 
 #[cfg(test)]
@@ -94,7 +115,8 @@ mod tests {
 
     #[test]
     fn forms_of_all_images_mean_the_same() {
-        let wanted = ["server.1=zk1:2888:3888", "server.2=zk2:2888:3888", "server.3=zk3:2888:3888"];
+        let expected =
+            ["server.1=zk1:2888:3888", "server.2=zk2:2888:3888", "server.3=zk3:2888:3888"];
         for list in [
             "server.1=zk1:2888:3888 server.2=zk2:2888:3888 server.3=zk3:2888:3888",
             "server.1=zk1:2888:3888,server.2=zk2:2888:3888, server.3=zk3:2888:3888,",
@@ -107,7 +129,7 @@ mod tests {
             "zk1,zk2,zk3",
             "zk1;zk2;zk3",
         ] {
-            assert_eq!(lines(list).unwrap(), wanted, "{list}");
+            assert_eq!(lines(list).unwrap(), expected, "{list}");
         }
     }
 
@@ -117,8 +139,9 @@ mod tests {
             "server.7=zk1:2888:3888:observer;2181 server.2=[::1]:1:2;[::1]:2181",
             "server.7=zk1:2888:3888:observer;2181;server.2=[::1]:1:2;[::1]:2181",
         ] {
-            let wanted = ["server.7=zk1:2888:3888:observer;2181", "server.2=[::1]:1:2;[::1]:2181"];
-            assert_eq!(lines(list).unwrap(), wanted, "{list}");
+            let expected =
+                ["server.7=zk1:2888:3888:observer;2181", "server.2=[::1]:1:2;[::1]:2181"];
+            assert_eq!(lines(list).unwrap(), expected, "{list}");
         }
         assert_eq!(lines("server.1=a:1:2;;2281").unwrap(), ["server.1=a:1:2;;2281"]);
         assert_eq!(
@@ -129,7 +152,7 @@ mod tests {
 
     #[test]
     fn what_means_no_server_is_refused() {
-        for (list, odd) in [
+        for (list, invalid) in [
             ("zk1:2181,zk2:2181", "zk1:2181"),
             ("server.1=zk1:2888:3888 zk2:2888:3888", "zk2:2888:3888"),
             ("zk1:2888:3888::one", "zk1:2888:3888::one"),
@@ -138,7 +161,7 @@ mod tests {
             ("${SERVERS}", "${SERVERS}"),
             ("\"zk1 zk2\"", "\"zk1"),
         ] {
-            assert_eq!(lines(list).unwrap_err().0, odd, "{list}");
+            assert_eq!(lines(list).unwrap_err().entry, invalid, "{list}");
         }
     }
 }

@@ -4,23 +4,24 @@ use zk_config::stored_data::DirectoryRole;
 
 use super::*;
 
-const THREE: &str = "server.1=zk-0.zk:2888:3888;2181 server.2=zk-1.zk:2888:3888;2181 \
+const THREE_SERVERS: &str = "server.1=zk-0.zk:2888:3888;2181 server.2=zk-1.zk:2888:3888;2181 \
     server.3=zk-2.zk:2888:3888;2181";
 
-struct Volume(tempfile::TempDir);
+struct TestVolume(tempfile::TempDir);
 
-impl Volume {
-    fn new() -> Volume {
-        Volume(tempfile::tempdir().unwrap())
+impl TestVolume {
+    fn new() -> TestVolume {
+        TestVolume(tempfile::tempdir().unwrap())
     }
 
     fn prepare(&self, given: &[(&str, &str)], host: &str) -> Result<Prepared, String> {
         let mut variables: Variables =
             given.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-        for (name, below) in
+        for (name, subdirectory) in
             [("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d"), ("ZOO_DATA_LOG_DIR", "l")]
         {
-            variables.insert(name.to_owned(), self.0.path().join(below).display().to_string());
+            variables
+                .insert(name.to_owned(), self.0.path().join(subdirectory).display().to_string());
         }
         let host = Host { name: host.to_owned(), addresses: vec!["10.0.0.7".parse().unwrap()] };
         prepare(&variables, &host)
@@ -28,7 +29,7 @@ impl Volume {
 
     /// Prepares a server from variables in the form `NAME=value|NAME=value`.
     fn prepare_from(&self, given: &str) -> Result<Prepared, String> {
-        let pairs: Vec<_> = given.split('|').filter_map(|it| it.split_once('=')).collect();
+        let pairs: Vec<_> = given.split('|').filter_map(|pair| pair.split_once('=')).collect();
         self.prepare(&pairs, "zk-0")
     }
 
@@ -49,7 +50,7 @@ impl Volume {
 
 #[test]
 fn without_variables_it_stands_alone() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let prepared = volume.prepare(&[], "box").unwrap();
     assert!(prepared.remarks.is_empty(), "{prepared:?}");
     let text = volume.settings();
@@ -63,7 +64,7 @@ fn without_variables_it_stands_alone() {
 
 #[test]
 fn the_id_counts_beside_a_mounted_file_and_confluents_list_without_one() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let given =
         [("ZOOKEEPER_SERVER_ID", "2"), ("ZOOKEEPER_SERVERS", "127.0.0.1:1:2;127.0.0.1:3:4")];
     volume.prepare(&given, "box").unwrap();
@@ -84,7 +85,7 @@ fn the_id_counts_beside_a_mounted_file_and_confluents_list_without_one() {
 #[test]
 fn no_variable_for_members_or_protection_is_lost() {
     const OPTION: &str = "-Xmx1g -Dzookeeper.sessionRequireClientSASLAuth=true";
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let refusal = volume.prepare(&[("KAFKA_OPTS", OPTION)], "box").unwrap_err();
     assert!(refusal.starts_with("$KAFKA_OPTS: it sets sessionRequire"), "{refusal}");
     volume.prepare(&[("KAFKA_OPTS", "-Dzookeeper.snapCount=9 -Da=b")], "box").unwrap();
@@ -101,7 +102,7 @@ fn no_variable_for_members_or_protection_is_lost() {
         ("ZOO_TLS_CLIENT_ENABLE", "yes", "secureClientPort=2281"),
         ("ZOO_ENABLE_AUTH", "yes", "sasl.users=/u\nsessionRequireClientSASLAuth=false"),
         ("ALLOW_ANONYMOUS_LOGIN", "no", required),
-        ("ZOO_SERVERS", THREE, "server.1=a:1:2"),
+        ("ZOO_SERVERS", THREE_SERVERS, "server.1=a:1:2"),
         ("ZOOKEEPER_SERVERS", "a:1:2;b:1:2", "dynamicConfigFile=/a"),
     ] {
         fs::write(&file, "clientPort=2181\nsecureClientPort=\nsasl.users=/u\n").unwrap();
@@ -124,10 +125,10 @@ fn no_variable_for_members_or_protection_is_lost() {
 
 #[test]
 fn variables_become_settings_and_extra_ones_stand_last() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let given = [
         ("ZOO_MY_ID", "2"),
-        ("ZOO_SERVERS", THREE),
+        ("ZOO_SERVERS", THREE_SERVERS),
         ("ZOO_TICK_TIME", "500"),
         ("ZOO_4LW_COMMANDS_WHITELIST", "srvr, mntr"),
         ("ZOO_CFG_EXTRA", "snapCount=5000  syncLimit=9"),
@@ -147,7 +148,7 @@ fn variables_become_settings_and_extra_ones_stand_last() {
 
 #[test]
 fn servers_may_be_extra_lines() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let extra = "server.1=zk-0.zk:2888:3888 server.2=zk-1.zk:2888:3888 syncLimit=9";
     volume.prepare(&[("ZOO_CFG_EXTRA", extra)], "zk-1").unwrap();
     assert_eq!(volume.id().as_deref(), Some("2\n"));
@@ -159,13 +160,13 @@ fn servers_may_be_extra_lines() {
 
 #[test]
 fn other_images_variables_are_understood_or_refused() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let list = ("ZOO_SERVERS", "zk1:2888:3888::1,zk2:2888:3888::2,zk3:2888:3888::3");
     let login = [list, ("ZOO_SERVER_ID", "3"), ("ZOO_TLS_QUORUM_ENABLE", "yes")];
-    let told = volume.prepare(&login, "box").unwrap_err();
-    assert!(told.starts_with("$ZOO_TLS_QUORUM_KEYSTORE_FILE: not given"), "{told}");
-    let told = volume.prepare(&[("ZOO_SERVERS", "zk1:2181")], "box").unwrap_err();
-    assert!(told.starts_with("$ZOO_SERVERS: zk1:2181: it is not a server address; "), "{told}");
+    let error = volume.prepare(&login, "box").unwrap_err();
+    assert!(error.starts_with("$ZOO_TLS_QUORUM_KEYSTORE_FILE: not given"), "{error}");
+    let error = volume.prepare(&[("ZOO_SERVERS", "zk1:2181")], "box").unwrap_err();
+    assert!(error.starts_with("$ZOO_SERVERS: zk1:2181: it is not a server address; "), "{error}");
     assert_eq!(volume.id(), None);
     volume.prepare(&login[..2], "box").unwrap();
     assert_eq!(volume.id().as_deref(), Some("3\n"));
@@ -176,7 +177,7 @@ fn other_images_variables_are_understood_or_refused() {
 /// variable and leaves no password on the volume.
 #[test]
 fn clients_authenticate_by_users_of_variables() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let login = [
         ("ZOO_ENABLE_AUTH", "yes"),
         ("ZOO_SERVER_USERS", "ann"),
@@ -192,20 +193,22 @@ fn clients_authenticate_by_users_of_variables() {
     assert!(!volume.settings().contains("SASLAuth=true"), "{}", volume.settings());
     let store = [("ZOO_TLS_CLIENT_ENABLE", "yes"), ("ZOO_TLS_CLIENT_AUTH", "none")];
     let store = [&store[..], &[("ZOO_TLS_CLIENT_KEYSTORE_FILE", "/none")]].concat();
-    let told = volume.prepare(&[&login[..], &store].concat(), "box").unwrap_err();
-    assert!(told.starts_with("$ZOO_TLS_CLIENT_KEYSTORE_FILE: ssl.keyStore.location="), "{told}");
+    let error = volume.prepare(&[&login[..], &store].concat(), "box").unwrap_err();
+    assert!(error.starts_with("$ZOO_TLS_CLIENT_KEYSTORE_FILE: ssl.keyStore.location="), "{error}");
     assert!(!volume.0.path().join("d/conf/sasl-users").exists());
 }
 
 #[test]
 fn a_file_goes_before_variables() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     fs::create_dir_all(volume.0.path().join("c")).unwrap();
     fs::write(volume.0.path().join("c/zoo.cfg"), "dataDir=/data\n").unwrap();
     let prepared = volume.prepare(&[("ZOO_TICK_TIME", "nonsense")], "box").unwrap();
     assert_eq!(prepared.config, volume.0.path().join("c/zoo.cfg"));
     assert!(!volume.0.path().join("d").exists());
-    assert!(prepared.remarks.iter().any(|it| it.starts_with("$ZOO_TICK_TIME has no effect")));
+    assert!(
+        prepared.remarks.iter().any(|warning| warning.starts_with("$ZOO_TICK_TIME has no effect"))
+    );
     let options = "-Djava.security.auth.login.config=/j -Dzookeeper.enforce.auth.enabled=true";
     let login = [("ZOO_ENABLE_AUTH", "yes"), ("JVMFLAGS", options)];
     assert!(volume.prepare(&login[..1], "box").unwrap_err().starts_with("$ZOO_ENABLE_AUTH: "));
@@ -214,26 +217,29 @@ fn a_file_goes_before_variables() {
 
 #[test]
 fn confluents_port_with_tls_stays_the_only_one() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let given = [
         ("ZOOKEEPER_SECURE_CLIENT_PORT", "2281"),
         ("ZOOKEEPER_SSL_CLIENT_AUTH", "none"),
         ("ZOOKEEPER_SSL_KEYSTORE_LOCATION", "/none"),
         ("ZOOKEEPER_SSL_KEYSTORE_PASSWORD", "hidden"),
     ];
-    let told = volume.prepare(&given, "box").unwrap_err();
-    assert!(told.starts_with("$ZOOKEEPER_SSL_KEYSTORE_LOCATION: ssl.keyStore.location="), "{told}");
+    let error = volume.prepare(&given, "box").unwrap_err();
+    assert!(
+        error.starts_with("$ZOOKEEPER_SSL_KEYSTORE_LOCATION: ssl.keyStore.location="),
+        "{error}"
+    );
     let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let asked = Asked::by(&given.into(), &[]).unwrap();
+    let requested = Asked::by(&given.into(), &[]).unwrap();
     let servers = server_lines("localhost").unwrap();
-    let text = lines(&asked, &servers, [Path::new("/d"); 2], 1, None).text();
+    let text = lines(&requested, &servers, [Path::new("/d"); 2], 1, None).text();
     assert!(!text.contains("\nclientPort") && !text.contains("2181"), "{text}");
 }
 
 #[test]
 fn a_database_that_cannot_be_listed_is_not_taken_for_empty() {
-    let own = Volume::new();
-    let other = Volume::new();
+    let own = TestVolume::new();
+    let other = TestVolume::new();
     // Unlike missing permissions, a regular file makes the listing fail for root too.
     other.store("version-2");
     assert!(directories::check_other_volumes(own.0.path(), &[other.0.path()]).is_err());
@@ -241,7 +247,8 @@ fn a_database_that_cannot_be_listed_is_not_taken_for_empty() {
 
 #[test]
 fn data_on_another_images_volume_is_not_left_behind() {
-    let (own, other) = (Volume::new(), Volume::new());
+    let own = TestVolume::new();
+    let other = TestVolume::new();
     let check = || directories::check_other_volumes(own.0.path(), &[other.0.path()]);
     assert_eq!(check(), Ok(()));
     other.store("version-2/snapshot.0");
@@ -254,11 +261,11 @@ fn data_on_another_images_volume_is_not_left_behind() {
 fn who_it_is() {
     let ids = [("zk-1", "2"), ("zk-1.zk.default.svc", "2"), ("other-2", "3")];
     for (host, id) in ids {
-        let volume = Volume::new();
-        volume.prepare(&[("ZOO_SERVERS", THREE)], host).unwrap();
+        let volume = TestVolume::new();
+        volume.prepare(&[("ZOO_SERVERS", THREE_SERVERS)], host).unwrap();
         assert_eq!(volume.id(), Some(format!("{id}\n")), "{host}");
     }
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let servers = "server.4=10.0.0.6:2888:3888 server.5=10.0.0.7:2888:3888";
     volume.prepare(&[("ZOO_SERVERS", servers)], "box").unwrap();
     assert_eq!(volume.id().as_deref(), Some("5\n"));
@@ -267,9 +274,9 @@ fn who_it_is() {
 
 #[test]
 fn mistakes_name_the_variable() {
-    let volume = Volume::new();
-    let three = ("ZOO_SERVERS", THREE);
-    for (given, host, start) in [
+    let volume = TestVolume::new();
+    let three = ("ZOO_SERVERS", THREE_SERVERS);
+    for (given, host, prefix) in [
         (vec![three], "box", "$ZOO_MY_ID: not given, and no server in $ZOO_SERVERS is box; "),
         (vec![three], "box-9", "$ZOO_MY_ID: not given"),
         (vec![three, ("ZOO_MY_ID", "one")], "box", "$ZOO_MY_ID=one: no whole number; "),
@@ -281,20 +288,20 @@ fn mistakes_name_the_variable() {
         ),
         (vec![("ZOO_CFG_EXTRA", "snapCount=many")], "box", "$ZOO_CFG_EXTRA: snapCount=many: "),
     ] {
-        let told = volume.prepare(&given, host).unwrap_err();
-        assert!(told.starts_with(start), "{given:?}: {told}");
+        let error = volume.prepare(&given, host).unwrap_err();
+        assert!(error.starts_with(prefix), "{given:?}: {error}");
         assert_eq!(volume.id(), None, "{given:?} left a mark");
     }
     volume.prepare(&[three, ("ZOO_MY_ID", "1")], "box").unwrap();
-    let told = volume.prepare(&[three, ("ZOO_MY_ID", "2")], "box").unwrap_err();
-    assert!(told.starts_with("$ZOO_MY_ID=2: ") && told.contains("says 1"), "{told}");
+    let error = volume.prepare(&[three, ("ZOO_MY_ID", "2")], "box").unwrap_err();
+    assert!(error.starts_with("$ZOO_MY_ID=2: ") && error.contains("says 1"), "{error}");
 }
 
 #[test]
 fn members_outlive_a_start_only_by_reconfig() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let extra = ("ZOO_CFG_EXTRA", "reconfigEnabled=true");
-    let given = [("ZOO_SERVERS", THREE), ("ZOO_MY_ID", "1")];
+    let given = [("ZOO_SERVERS", THREE_SERVERS), ("ZOO_MY_ID", "1")];
     volume.prepare(&[given[0], given[1], extra], "box").unwrap();
     let dynamic = volume.0.path().join("d/conf/zoo.cfg.dynamic.100000003");
     let members = "server.1=zk-0.zk:2888:3888:participant;2181\n\
@@ -314,11 +321,13 @@ fn members_outlive_a_start_only_by_reconfig() {
 /// can still start.
 #[test]
 fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
-    let (stays, leaves, new) = (Volume::new(), Volume::new(), Volume::new());
+    let stays = TestVolume::new();
+    let leaves = TestVolume::new();
+    let new = TestVolume::new();
     let file = stays.0.path().join("list");
     let given = [("ZOO_SERVERS", &*format!("@{}", file.display()))];
     assert!(new.prepare(&given, "zk-2").unwrap_err().contains("no readable text"));
-    for list in [THREE, "\u{feff}server.1=zk-0.zk:2888:3888;2181\r\n"] {
+    for list in [THREE_SERVERS, "\u{feff}server.1=zk-0.zk:2888:3888;2181\r\n"] {
         fs::write(&file, list).unwrap();
         stays.prepare(&given, "zk-0").unwrap();
         leaves.prepare(&given, "zk-1").unwrap();
@@ -332,8 +341,10 @@ fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
 
 #[test]
 fn harmless_variables_cause_a_warning_and_change_nothing() {
-    for base in ["ZOO_TICK_TIME=500".to_owned(), format!("ZOO_TICK_TIME=500|ZOO_SERVERS={THREE}")] {
-        let volume = Volume::new();
+    for base in
+        ["ZOO_TICK_TIME=500".to_owned(), format!("ZOO_TICK_TIME=500|ZOO_SERVERS={THREE_SERVERS}")]
+    {
+        let volume = TestVolume::new();
         volume.prepare_from(&base).unwrap();
         volume.store("d/zk-agent/identity");
         let expected = volume.settings();
@@ -367,7 +378,7 @@ fn harmless_variables_cause_a_warning_and_change_nothing() {
 fn a_variable_is_refused_only_while_the_server_lacks_what_it_asks_for() {
     const LOGIN: &str = "ZOO_ENABLE_AUTH=yes|ZOO_SERVER_USERS=ann|ZOO_SERVER_PASSWORDS=hidden";
     const ENFORCED: &str = "ZOO_CFG_EXTRA=enforce.auth.enabled=true enforce.auth.schemes=digest";
-    let members = &*format!("ZOO_SERVERS={THREE}");
+    let members = &*format!("ZOO_SERVERS={THREE_SERVERS}");
     for (variable, remedy) in [
         ("ZOOKEEPER_SASL_ENABLED=true", Some(LOGIN)),
         ("ZOO_ENABLE_AUHT=yes", Some(LOGIN)),
@@ -390,7 +401,7 @@ fn a_variable_is_refused_only_while_the_server_lacks_what_it_asks_for() {
         ("ZOOKEEPER_SSL_QUORUM=false|ZOO_CFG_sslQuorum=true", None),
         ("ZOO_RECONFIG_ENABLED=ture", None),
     ] {
-        let volume = Volume::new();
+        let volume = TestVolume::new();
         let refusal = volume.prepare_from(variable).expect_err(variable);
         assert!(refusal.contains(variable.split('=').next().unwrap()), "{variable}: {refusal}");
         if let Some(remedy) = remedy {
@@ -405,13 +416,13 @@ fn confluents_directories_never_hide_existing_data() {
         (DirectoryRole::Data, "DATA_DIR", "identity"),
         (DirectoryRole::Log, "DATA_LOG_DIR", "log-1"),
     ] {
-        let volume = Volume::new();
-        let [default, named] = ["default", "named"].map(|it| volume.0.path().join(it));
+        let volume = TestVolume::new();
+        let [default, named] = ["default", "named"].map(|name| volume.0.path().join(name));
         let choose = || {
             let variables = [(format!("ZOOKEEPER_{suffix}"), named.display().to_string())];
-            let mut asked = Asked::by(&variables.into(), &[]).unwrap();
-            let chosen = directories::choose_one(&mut asked, role, default.to_str().unwrap());
-            (chosen.unwrap(), asked.remarks.len())
+            let mut requested = Asked::by(&variables.into(), &[]).unwrap();
+            let chosen = directories::choose_one(&mut requested, role, default.to_str().unwrap());
+            (chosen.unwrap(), requested.remarks.len())
         };
         assert_eq!(choose(), (named.clone(), 0));
         volume.store(&format!("default/zk-agent/{file}"));
@@ -424,7 +435,7 @@ fn confluents_directories_never_hide_existing_data() {
 
 #[test]
 fn javas_log_levels_are_translated() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     for (given, level) in [("FATAL", "error"), ("ALL", "trace"), ("WARNING", "warn")] {
         volume.prepare(&[("ZOO_LOG_LEVEL", given)], "box").unwrap();
         assert!(volume.settings().contains(&format!("\nagent.logLevel={level}\n")), "{given}");
@@ -434,7 +445,7 @@ fn javas_log_levels_are_translated() {
 #[test]
 fn an_admin_port_on_loopback_comes_with_a_hint() {
     for switch in ["ZOO_ADMINSERVER_ENABLED=true", "ZOO_ENABLE_ADMIN_SERVER=yes"] {
-        let remarks = |given: &str| Volume::new().prepare_from(given).unwrap().remarks.concat();
+        let remarks = |given: &str| TestVolume::new().prepare_from(given).unwrap().remarks.concat();
         assert!(remarks(switch).contains("admin.serverAddress=0.0.0.0"));
         assert_eq!(remarks(&format!("{switch}|ZOO_CFG_EXTRA=admin.serverAddress=127.0.0.1")), "");
     }
@@ -449,15 +460,15 @@ fn a_requested_certificate_check_is_not_dropped() {
         ("ZOOKEEPER_SSL_CLIENT_AUTH=want|ZOO_CFG_SSL_CLIENTAUTH=need", "a stricter value"),
         ("ZOO_TLS_CLIENT_CRL_FILE=/c", "without ssl.crlFile"),
     ] {
-        let refusal = Volume::new().prepare_from(&format!("{TLS}|{variables}")).unwrap_err();
+        let refusal = TestVolume::new().prepare_from(&format!("{TLS}|{variables}")).unwrap_err();
         assert!(refusal.contains(reason), "{variables}: {refusal}");
     }
-    Volume::new().prepare_from("ZOO_TLS_CLIENT_CRL_FILE=/c").unwrap();
+    TestVolume::new().prepare_from("ZOO_TLS_CLIENT_CRL_FILE=/c").unwrap();
 }
 
 #[test]
 fn a_misspelled_login_switch_is_checked_against_a_mounted_file() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     volume.store("c/zoo.cfg");
     for required in [false, true] {
         let data = volume.0.path().join("d");
@@ -474,7 +485,7 @@ fn a_mistake_in_the_metrics_address_does_not_expose_the_port() {
         "ZOO_CFG_EXTRA=metricsProvider.httphost=127.0.0.1",
     ] {
         let prepare = |switch: &str| {
-            Volume::new()
+            TestVolume::new()
                 .prepare_from(&format!("{variable}|ZOO_ENABLE_PROMETHEUS_METRICS={switch}"))
         };
         assert!(prepare("yes").unwrap_err().contains("metricsProvider.httpHost"), "{variable}");
@@ -485,7 +496,7 @@ fn a_mistake_in_the_metrics_address_does_not_expose_the_port() {
 #[test]
 fn java_env_stops_the_start_only_for_a_missing_protection() {
     const LOGIN: &str = "-Dzookeeper.sessionRequireClientSASLAuth=true";
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     volume.store("c/java.env");
     let script = volume.0.path().join("c/java.env");
     fs::write(&script, format!("JVMFLAGS=-Xmx1g # {LOGIN}\nCLIENT_JVMFLAGS='{LOGIN}'\n")).unwrap();
@@ -497,7 +508,7 @@ fn java_env_stops_the_start_only_for_a_missing_protection() {
 
 #[test]
 fn an_unused_file_stops_the_start_only_for_members_or_a_protection() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let applied = AppliedSettings::of(b"dataDir=/d\n", &Variables::new()).unwrap();
     let check = |text: &str| {
         fs::write(volume.0.path().join("zoo.cfg"), text).unwrap();
@@ -505,12 +516,12 @@ fn an_unused_file_stops_the_start_only_for_members_or_a_protection() {
     };
     assert!(check("tickTime=500\n").unwrap().unwrap().contains("has no effect"));
     assert!(check("sessionRequireClientSASLAuth=true\n").unwrap_err().contains("ZOO_CONF_DIR="));
-    assert!(check(&THREE.replace(' ', "\n")).unwrap_err().contains("server.N"));
+    assert!(check(&THREE_SERVERS.replace(' ', "\n")).unwrap_err().contains("server.N"));
 }
 
 #[test]
 fn the_health_check_follows_the_configured_port() {
-    let volume = Volume::new();
+    let volume = TestVolume::new();
     let mut variables = Variables::new();
     for (name, directory) in [("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d")] {
         variables.insert(name.to_owned(), volume.0.path().join(directory).display().to_string());

@@ -16,7 +16,7 @@ use crate::settings::misspelt::names_a_server;
 
 const PREFIXES: [&str; 3] = ["ZOO_CFG_", "ZOO_", "ZOOKEEPER_"];
 
-/// Words in variable names, by what they suggest.
+// Words that reveal the purpose of a variable when they appear in its name.
 const MEMBER_WORDS: &str = "QUORUM PEER PEERS SERVERS MEMBERS ENSEMBLE OBSERVER";
 const TLS_WORDS: &str = "SSL TLS SECURE ENCRYPTION";
 const LOGIN_WORDS: &str = "AUTH SASL KERBEROS KRB5 JAAS AUTHENTICATION AUTHORIZATION SECURITY";
@@ -27,18 +27,20 @@ const RELAXING_WORDS: &str = "SKIP ALLOW DISABLE DISABLED INSECURE NO DEBUG";
 ///
 /// # Errors
 /// A message that names the variable, but not its value.
-pub fn check(asked: &Asked, applied: &AppliedSettings, is_mounted: bool) -> Result<(), String> {
+pub fn check(requested: &Asked, applied: &AppliedSettings, is_mounted: bool) -> Result<(), String> {
     let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
     let is_new = StoredData::of(DirectoryRole::Data, data_dir) == StoredData::None;
     let has_members = if is_mounted {
         applied.has_members()
     } else {
-        asked.variables.contains_key("ZOO_SERVERS") || !super::extra_members(asked).is_empty()
+        requested.variables.contains_key("ZOO_SERVERS")
+            || !super::extra_members(requested).is_empty()
     };
-    for (name, value) in &asked.unknown {
+
+    for (name, value) in &requested.unknown {
         // An environment file passes quotes on as part of the value.
         let variable = UnknownVariable { name, value: value.trim_matches(['"', '\'']) };
-        let (reason, remedy) = if !is_mounted && let Some(meant) = variable.misspells(asked) {
+        let (reason, remedy) = if !is_mounted && let Some(meant) = variable.misspells(requested) {
             (format!("there is no such variable; did you mean ${meant}?"), "correct the name")
         } else if !has_members && variable.names_an_ensemble(is_new) {
             (
@@ -70,7 +72,7 @@ struct UnknownVariable<'a> {
 
 impl UnknownVariable<'_> {
     /// Returns an important variable that is not set, has almost this name, and takes such a value.
-    fn misspells(&self, asked: &Asked) -> Option<&'static str> {
+    fn misspells(&self, requested: &Asked) -> Option<&'static str> {
         let candidates = [
             ("ZOO_ENABLE_AUTH", self.is_on()),
             ("ZOO_MY_ID", self.value.parse::<i64>().is_ok()),
@@ -83,7 +85,8 @@ impl UnknownVariable<'_> {
             ("ZOO_CONF_DIR", true),
         ];
         candidates.into_iter().find_map(|(known, fits)| {
-            (self.resembles(known) && fits && !asked.variables.contains_key(known)).then_some(known)
+            (self.resembles(known) && fits && !requested.variables.contains_key(known))
+                .then_some(known)
         })
     }
 
@@ -102,14 +105,17 @@ impl UnknownVariable<'_> {
 
     /// Returns the key of a protection that this variable asks for and the server does not have.
     fn missing_protection(&self, applied: &AppliedSettings) -> Option<&'static str> {
+        if self.as_switch() == Some(false) {
+            return None;
+        }
         let switch = match (self.has_word(TLS_WORDS), self.has_word("QUORUM PEER")) {
-            _ if self.as_switch() == Some(false) => return None,
             (true, true) => secure::PEER_TLS,
             (true, false) => secure::TLS,
             _ if !self.has_word(LOGIN_WORDS) && !self.resembles(secure::SASL) => return None,
             (false, true) => secure::QUORUM,
             (false, false) => secure::SASL,
         };
+
         let wanted = self.key_letters();
         if let Some(key) = keys::all().find(|key| distance(&wanted, &letters(key.name)) <= 1) {
             return applied.lacks(key.name, self.value).then_some(key.name);
@@ -136,7 +142,7 @@ impl UnknownVariable<'_> {
     }
 
     fn entries(&self) -> impl Iterator<Item = &str> {
-        self.value.split([' ', ',', ';', '"', '\'']).filter(|it| !it.is_empty())
+        self.value.split([' ', ',', ';', '"', '\'']).filter(|entry| !entry.is_empty())
     }
 
     fn is_on(&self) -> bool {
@@ -153,7 +159,9 @@ impl UnknownVariable<'_> {
     }
 
     fn has_word(&self, words: &str) -> bool {
-        self.name.split('_').any(|word| words.split(' ').any(|it| it.eq_ignore_ascii_case(word)))
+        self.name
+            .split('_')
+            .any(|word| words.split(' ').any(|known| known.eq_ignore_ascii_case(word)))
     }
 
     fn key_letters(&self) -> String {

@@ -18,18 +18,24 @@ pub fn is_service_link(name: &str, value: &str) -> bool {
 /// When it is no number, or both are given and differ.
 pub fn id(official: Option<&str>, other: Option<&str>) -> Result<Option<i64>, String> {
     const REMEDY: &str = "give the N of this server's server.N";
-    let read = |name: &str, text: Option<&str>| match text {
+    let parse = |name: &str, text: Option<&str>| match text {
         None => Ok(None),
         Some(text) => {
             let id = text.parse::<i64>().map(Some);
             id.map_err(|_| super::refused(name, text, "no whole number", REMEDY))
         }
     };
-    let (official, other) = (read("ZOO_MY_ID", official)?, read("ZOO_SERVER_ID", other)?);
+    let official = parse("ZOO_MY_ID", official)?;
+    let other = parse("ZOO_SERVER_ID", other)?;
     match (official, other) {
-        (Some(a), Some(b)) if a != b => {
-            let reason = format!("$ZOO_MY_ID is {a}");
-            Err(super::refused("ZOO_SERVER_ID", &b.to_string(), &reason, "leave one of them out"))
+        (Some(my_id), Some(server_id)) if my_id != server_id => {
+            let reason = format!("$ZOO_MY_ID is {my_id}");
+            Err(super::refused(
+                "ZOO_SERVER_ID",
+                &server_id.to_string(),
+                &reason,
+                "leave one of them out",
+            ))
         }
         _ => Ok(official.or(other)),
     }

@@ -30,14 +30,14 @@ impl MountedVolumes {
         let layouts = LAYOUTS.into_iter().map(|[top, data, log]| {
             let mounted = |directory: &str| {
                 mount_points(mountinfo)
-                    .any(|it| it.starts_with(top) && Path::new(directory).starts_with(it))
+                    .any(|mount| mount.starts_with(top) && Path::new(directory).starts_with(mount))
                     .then(|| PathBuf::from(directory))
             };
             MountedVolumes { data: mounted(data), log: mounted(log) }
         });
         layouts
-            .filter(|it| it.data.is_some() || it.log.is_some())
-            .max_by_key(|it| it.data.as_deref().map(stored))
+            .filter(|volumes| volumes.data.is_some() || volumes.log.is_some())
+            .max_by_key(|volumes| volumes.data.as_deref().map(stored))
     }
 
     /// Replaces the directories that are neither configured nor in use, and warns of unused volumes.
@@ -46,41 +46,48 @@ impl MountedVolumes {
     /// If only one of two necessary volumes is mounted.
     pub fn apply(
         &self,
-        asked: &mut Asked,
+        requested: &mut Asked,
         [mut data, mut log]: [PathBuf; 2],
     ) -> Result<[PathBuf; 2], String> {
-        let is_log_named = is_named(asked, DirectoryRole::Log);
+        let is_log_named = is_named(requested, DirectoryRole::Log);
         let is_new = stored(&data) == StoredData::None && (is_log_named || !has_log(&log));
-        if is_new && !is_named(asked, DirectoryRole::Data) {
+        if is_new && !is_named(requested, DirectoryRole::Data) {
             let [_, confluent_data, confluent_log] = LAYOUTS[0];
             data = self.data.clone().ok_or_else(|| {
-                format!("{confluent_log} is on a volume, but {confluent_data} is not; mount it too, or set $ZOO_DATA_DIR")
+                format!(
+                    "{confluent_log} is on a volume, but {confluent_data} is not; mount it \
+                         too, or set $ZOO_DATA_DIR"
+                )
             })?;
             let is_log_found = is_log_named || self.log.is_some() || has_log(&data);
             if stored(&data) == StoredData::ZooKeeper && !is_log_found {
                 return Err(format!(
-                    "{} holds data, but no transaction log; mount {confluent_log} too, or set $ZOO_DATA_LOG_DIR",
+                    "{} holds data, but no transaction log; mount {confluent_log} too, or set \
+                     $ZOO_DATA_LOG_DIR",
                     data.display()
                 ));
             }
         }
+
         let keeps_log = is_log_named
             || has_log(&log)
-            || log_dir_of(&data).is_some_and(|it| it.starts_with(&log));
+            || log_dir_of(&data).is_some_and(|directory| directory.starts_with(&log));
         if self.data.as_ref() == Some(&data) && !keeps_log {
             log = match &self.log {
                 Some(volume) if has_log(volume) || !has_log(&data) => volume.clone(),
                 _ => data.clone(),
             };
         }
-        for (volume, used, what) in
+
+        for (volume, used, contents) in
             [(&self.data, &data, "data"), (&self.log, &log, "transaction log")]
         {
             if let Some(volume) = volume
                 && volume != used
             {
-                asked.remarks.push(format!(
-                    "the {what} is in {}, not on the volume at {}; make sure that it is kept when the container is removed",
+                requested.remarks.push(format!(
+                    "the {contents} is in {}, not on the volume at {}; make sure that it is kept \
+                     when the container is removed",
                     used.display(),
                     volume.display()
                 ));
@@ -103,7 +110,8 @@ pub fn missing_volume_warning(directory: &Path) -> Option<String> {
 
 fn lacks_volume(directory: &Path, mountinfo: &str) -> bool {
     LAYOUTS.iter().any(|[top, ..]| directory.starts_with(top))
-        && !mount_points(mountinfo).any(|it| it != Path::new("/") && directory.starts_with(it))
+        && !mount_points(mountinfo)
+            .any(|mount| mount != Path::new("/") && directory.starts_with(mount))
 }
 
 fn read_mountinfo() -> Option<String> {
@@ -131,19 +139,19 @@ pub fn variable_suffix(role: DirectoryRole) -> &'static str {
 }
 
 /// Returns whether a variable sets the directory.
-pub fn has_variable(asked: &Asked, role: DirectoryRole) -> bool {
-    asked.variables.keys().any(|name| {
+pub fn has_variable(requested: &Asked, role: DirectoryRole) -> bool {
+    requested.variables.keys().any(|name| {
         let rest = name.strip_prefix("ZOO_").or(name.strip_prefix("ZOOKEEPER_"));
-        rest.is_some_and(|it| it.strip_suffix("_FILE").unwrap_or(it) == variable_suffix(role))
+        rest.is_some_and(|rest| rest.strip_suffix("_FILE").unwrap_or(rest) == variable_suffix(role))
     })
 }
 
-fn is_named(asked: &Asked, role: DirectoryRole) -> bool {
+fn is_named(requested: &Asked, role: DirectoryRole) -> bool {
     let key = role.key();
-    let extra = asked.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
-    has_variable(asked, role)
-        || asked.value_of(key).is_some()
-        || extra.split_whitespace().any(|it| it.split('=').next() == Some(key))
+    let extra = requested.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
+    has_variable(requested, role)
+        || requested.value_of(key).is_some()
+        || extra.split_whitespace().any(|entry| entry.split('=').next() == Some(key))
 }
 
 #[cfg(test)]
@@ -161,7 +169,7 @@ mod tests {
         let volumes =
             MountedVolumes { data: Some(path("d")), log: has_log_volume.then(|| path("l")) };
         let chosen = volumes.apply(&mut Asked::default(), [path("data"), path("datalog")])?;
-        Ok(chosen.map(|it| it.file_name().unwrap().to_string_lossy().into_owned()).join(" "))
+        Ok(chosen.map(|path| path.file_name().unwrap().to_string_lossy().into_owned()).join(" "))
     }
 
     #[test]

@@ -9,37 +9,40 @@ use std::time::Duration;
 
 use super::{CLIENT_PORT, member, server_lines};
 
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Looks in a row that must agree: a server may just be taking the list before this one.
-const LOOKS: usize = 3;
+const CONSECUTIVE_POLLS: usize = 3;
 
 /// Returns when the list is in force. With `leaving`, the first host that is about to be removed, it
 /// returns as soon as no voter would be removed.
 ///
 /// # Errors
 /// If the list is malformed.
-pub fn await_list(list: &str, leaving: Option<&str>, say: fn(&str)) -> Result<(), String> {
+pub fn await_list(list: &str, leaving: Option<&str>, report: fn(&str)) -> Result<(), String> {
     let lines = server_lines(list)?;
     if lines.is_empty() {
         return Err("$ZOO_SERVERS: not given; give the list to wait for".to_owned());
     }
-    let (mut looks, mut before) = (0, Vec::new());
-    while looks < LOOKS {
+
+    let mut successes = 0;
+    let mut previous = Vec::new();
+    while successes < CONSECUTIVE_POLLS {
         let voters: Vec<Option<usize>> = lines.iter().map(|line| voters_at(line)).collect();
         let exists = leaving.map(may_exist);
-        looks = if is_done(&voters, exists) { looks + 1 } else { 0 };
-        if voters != before {
-            let word = |count: &Option<usize>| count.map_or("no answer".into(), |n| n.to_string());
-            let words = voters.iter().map(word).collect::<Vec<_>>().join(", ");
-            say(&format!(
-                "waiting for {} voters; the servers report by mntr: {words}",
+        successes = if is_done(&voters, exists) { successes + 1 } else { 0 };
+        if voters != previous {
+            let describe =
+                |count: &Option<usize>| count.map_or("no answer".into(), |count| count.to_string());
+            let counts = voters.iter().map(describe).collect::<Vec<_>>().join(", ");
+            report(&format!(
+                "waiting for {} voters; the servers report by mntr: {counts}",
                 lines.len()
             ));
         }
-        before = voters;
-        std::thread::sleep(LOOK_EVERY);
+        previous = voters;
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
@@ -52,7 +55,7 @@ fn may_exist(host: &str) -> bool {
 fn is_done(voters: &[Option<usize>], leaving_exists: Option<bool>) -> bool {
     match (leaving_exists, voters.iter().flatten().max()) {
         (None, _) => voters.iter().all(|count| *count == Some(voters.len())),
-        (Some(_), Some(most)) => *most <= voters.len(),
+        (Some(_), Some(highest)) => *highest <= voters.len(),
         // An ensemble that is down must take a rollback, unless that removes a server.
         (Some(exists), None) => !exists,
     }
@@ -61,10 +64,12 @@ fn is_done(voters: &[Option<usize>], leaving_exists: Option<bool>) -> bool {
 /// The number of voters that the server of a line reports, if it serves.
 fn voters_at(line: &str) -> Option<usize> {
     let member = member(line)?;
-    let mut found =
+    let mut addresses =
         (member.host, member.client_port.unwrap_or(CLIENT_PORT)).to_socket_addrs().ok()?;
-    let mut socket = found.find_map(|at| TcpStream::connect_timeout(&at, PATIENCE).ok())?;
-    socket.set_read_timeout(Some(PATIENCE)).and_then(|()| socket.write_all(b"mntr")).ok()?;
+    let mut socket =
+        addresses.find_map(|address| TcpStream::connect_timeout(&address, TIMEOUT).ok())?;
+
+    socket.set_read_timeout(Some(TIMEOUT)).and_then(|()| socket.write_all(b"mntr")).ok()?;
     let mut answer = String::new();
     socket.take(ANSWER_BYTES_MAX).read_to_string(&mut answer).ok()?;
     answer.lines().find_map(|line| match line.split_once('\t')? {

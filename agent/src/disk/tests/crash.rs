@@ -27,49 +27,53 @@ const PAGE: usize = 4096;
 const SECTOR: usize = 512;
 
 /// A batch: the first and the last zxid, and how long each txn is.
-type Batch = (i64, i64, fn(i64) -> usize);
+type BatchSpec = (i64, i64, fn(i64) -> usize);
 
 /// Txns by zxid.
-type Txns = Vec<(i64, Vec<u8>)>;
+type TxnList = Vec<(i64, Vec<u8>)>;
 
 /// Runs the writer over a new segment of `size` bytes; the file after each batch, and at the end.
-fn write(size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
+fn write_new_segment(size: u64, batches: &[BatchSpec]) -> Vec<Vec<u8>> {
     let test = tempfile::tempdir().unwrap();
-    let made = site(&test).make(1, size, &Default::default()).unwrap();
-    live(&test, (made.path, made.header), batches)
+    let segment = segment_dir(&test).make(1, size, &Default::default()).unwrap();
+    record_images(&test, (segment.path, segment.header), batches)
 }
 
 /// As [`write`], in a recycled segment that is full of old records.
-fn write_again(size: u64, batches: &[Batch]) -> Vec<Vec<u8>> {
+fn write_recycled_segment(size: u64, batches: &[BatchSpec]) -> Vec<Vec<u8>> {
     let test = tempfile::tempdir().unwrap();
-    let made = site(&test).make(1, size, &Default::default()).unwrap();
+    let segment = segment_dir(&test).make(1, size, &Default::default()).unwrap();
     let count = ((size - RECORDS_START) / 160) as i64;
-    live(&test, (made.path.clone(), made.header), &[(1, count, |_| 120)]);
-    let header = Header { salt: made.header.salt ^ 0x5_0000_0006, ..made.header };
-    let file = fs::File::options().write(true).open(&made.path).unwrap();
+    record_images(&test, (segment.path.clone(), segment.header), &[(1, count, |_| 120)]);
+    let header = Header { salt: segment.header.salt ^ 0x5_0000_0006, ..segment.header };
+    let file = fs::File::options().write(true).open(&segment.path).unwrap();
     file.write_all_at(&header.encode(), 0).unwrap();
     file.sync_all().unwrap();
-    live(&test, (made.path, header), batches)
+    record_images(&test, (segment.path, header), batches)
 }
 
-fn site(test: &TempDir) -> SegmentDir {
+fn segment_dir(test: &TempDir) -> SegmentDir {
     SegmentDir { dir: test.path().to_owned(), cluster: 1, force_sync: true }
 }
 
-fn live(test: &TempDir, segment: (PathBuf, Header), batches: &[Batch]) -> Vec<Vec<u8>> {
+fn record_images(
+    test: &TempDir,
+    segment: (PathBuf, Header),
+    batches: &[BatchSpec],
+) -> Vec<Vec<u8>> {
     let path = segment.0.clone();
     let current = Some((segment.0, segment.1, RECORDS_START));
-    let (segments, spares, site) = (Vec::new(), Vec::new(), site(test));
     let position = LogPosition {
         folders: None,
-        site,
+        site: segment_dir(test),
         base: Zxid::ZERO,
         last: Zxid::ZERO,
         current,
-        segments,
-        spares,
+        segments: Vec::new(),
+        spares: Vec::new(),
     };
     let mut log = Log::start_at(position);
+
     let mut images = vec![fs::read(&path).unwrap()];
     for (first, last, bytes) in batches {
         for zxid in *first..=*last {
@@ -85,50 +89,52 @@ fn live(test: &TempDir, segment: (PathBuf, Header), batches: &[Batch]) -> Vec<Ve
 }
 
 /// What a scan finds: the txns in order and where the log ends.
-fn scan(image: &Vec<u8>) -> Result<(Txns, Outcome), String> {
+fn scan(image: &Vec<u8>) -> Result<(TxnList, Outcome), String> {
     let header = Header::read(image).unwrap().map_err(|error| error.to_string())?;
     let part = Part { path: Path::new("log"), header, source: image };
-    let mut found = Vec::new();
+    let mut recovered = Vec::new();
     let outcome = scan_log(&[part], Some(Zxid::ZERO), &mut |_, _, zxid, bytes| {
-        found.push((zxid.0, bytes.to_vec()));
+        recovered.push((zxid.0, bytes.to_vec()));
         Ok(())
     });
     match outcome {
-        Ok(outcome) => Ok((found, outcome)),
+        Ok(outcome) => Ok((recovered, outcome)),
         Err(error @ DiskError::Corrupt { .. }) => Err(error.to_string()),
         Err(error) => panic!("{error}"),
     }
 }
 
 /// At least `acked` txns, at most `written`, each as it was written.
-fn check(found: &[(i64, Vec<u8>)], acked: i64, written: i64, bytes: fn(i64) -> usize) {
-    let count = found.len() as i64;
+fn check(recovered: &[(i64, Vec<u8>)], acked: i64, written: i64, bytes: fn(i64) -> usize) {
+    let count = recovered.len() as i64;
     assert!(count >= acked, "{count} txns are left of {acked} acknowledged");
     assert!(count <= written, "{count} txns, but only {written} were written");
-    for (index, (zxid, txn_bytes)) in found.iter().enumerate() {
+    for (index, (zxid, txn_bytes)) in recovered.iter().enumerate() {
         assert_eq!(*zxid, index as i64 + 1);
         assert!(*txn_bytes == txn(*zxid, bytes(*zxid)), "txn {zxid} is not what was written");
     }
 }
 
 /// Wipes a dirty end as recovery does and appends a txn: no old record may reappear after it.
-fn go_on(mut image: Vec<u8>, outcome: &Outcome, found: usize) {
+fn check_append(mut image: Vec<u8>, outcome: &Outcome, recovered: usize) {
     let fresh = End { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
     let end = outcome.end.unwrap_or(fresh);
-    let at = end.offset as usize;
+    let offset = end.offset as usize;
     if end.dirty {
-        image[at..].fill(0);
+        image[offset..].fill(0);
     }
+
     let header = Header::read(&image).unwrap().unwrap();
     let last = outcome.last.unwrap_or(Zxid::ZERO);
     let mut record = Vec::new();
     draft(&mut record, Kind::Txn, last.next().unwrap(), b"after the cut");
     seal(&mut record, header.salt, end.offset, last);
-    image[at..at + record.len()].copy_from_slice(&record);
+    image[offset..offset + record.len()].copy_from_slice(&record);
+
     let (again, outcome) = scan(&image).unwrap();
-    assert_eq!(again.len(), found + 1);
-    assert_eq!(again[found].1, b"after the cut");
-    assert_eq!(outcome.end.unwrap().offset as usize, at + record.len());
+    assert_eq!(again.len(), recovered + 1);
+    assert_eq!(again[recovered].1, b"after the cut");
+    assert_eq!(outcome.end.unwrap().offset as usize, offset + record.len());
 }
 
 fn mixed_bytes(zxid: i64) -> usize {
@@ -147,17 +153,17 @@ fn recover_with(
     images: (&[u8], &[u8]),
     kept: impl Iterator<Item = usize>,
     bytes: usize,
-    (acked, batch): (i64, &Batch),
+    (acked, batch): (i64, &BatchSpec),
 ) -> usize {
     let mut image = images.0.to_vec();
     for unit in kept {
         let range = unit * bytes..(unit + 1) * bytes;
         image[range.clone()].copy_from_slice(&images.1[range]);
     }
-    let (found, outcome) = scan(&image).unwrap();
-    check(&found, acked, batch.1, batch.2);
-    go_on(image, &outcome, found.len());
-    found.len()
+    let (recovered, outcome) = scan(&image).unwrap();
+    check(&recovered, acked, batch.1, batch.2);
+    check_append(image, &outcome, recovered.len());
+    recovered.len()
 }
 
 /// Returns subsets of `count` items as bit masks. A long search has all of them. A short search has
@@ -176,9 +182,12 @@ fn small_bytes(zxid: i64) -> usize {
 /// records must be the same before and after, wherever the power fails.
 #[test]
 fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
-    let batches: [Batch; 2] = [(1, 9, small_bytes), (10, 18, small_bytes)];
-    for images in [write(32 << 10, &batches), write_again(32 << 10, &batches)] {
-        let (synced, written) = (&images[1][..], &images[2][..]);
+    let batches: [BatchSpec; 2] = [(1, 9, small_bytes), (10, 18, small_bytes)];
+    for images in
+        [write_new_segment(32 << 10, &batches), write_recycled_segment(32 << 10, &batches)]
+    {
+        let synced = &images[1][..];
+        let written = &images[2][..];
         let sectors = differing(synced, written, SECTOR);
         let blocks = differing(synced, written, PAGE);
         assert!((9..=17).contains(&sectors.len()), "{} sectors", sectors.len());
@@ -186,6 +195,7 @@ fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
         assert!(blocks.len() >= 2, "{blocks:?}");
         let first = &synced[blocks[0] * PAGE..sectors[0] * SECTOR];
         assert!(first.iter().any(|byte| *byte != 0), "the batch must begin within a block");
+
         let mut seen = [false; 19];
         for subset in subsets(sectors.len()) {
             let kept = sectors.iter().enumerate().filter(|(i, _)| subset >> i & 1 != 0);
@@ -199,21 +209,24 @@ fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
 
 #[test]
 fn subsets_of_the_pages_and_sectors_of_a_long_batch_keep_what_was_acknowledged() {
-    let batches: [Batch; 2] = [(1, 12, mixed_bytes), (13, 42, mixed_bytes)];
-    let images = write(96 << 10, &batches);
-    let (synced, written) = (&images[1][..], &images[2][..]);
+    let batches: [BatchSpec; 2] = [(1, 12, mixed_bytes), (13, 42, mixed_bytes)];
+    let images = write_new_segment(96 << 10, &batches);
+    let synced = &images[1][..];
+    let written = &images[2][..];
     let mut pages = differing(synced, written, PAGE);
     assert!(pages.len() > 8, "{} pages", pages.len());
     // The last pages of a longer batch are either all there or all missing.
     let rest = pages.split_off(pages.len().min(11));
+
     let mut seen = [false; 43];
     for subset in subsets(pages.len() + 1) {
-        let rest = rest.iter().filter(|_| subset >> pages.len() != 0);
+        let rest: &[usize] = if subset >> pages.len() != 0 { &rest } else { &[] };
         let kept = pages.iter().enumerate().filter(|(i, _)| subset >> i & 1 != 0);
-        let kept = kept.map(|(_, page)| *page).chain(rest.copied());
+        let kept = kept.map(|(_, page)| *page).chain(rest.iter().copied());
         seen[recover_with((synced, written), kept, PAGE, (12, &batches[1]))] = true;
     }
     assert!(seen[12] && seen[42], "the test must reach both ends");
+
     let sectors = differing(synced, written, SECTOR);
     assert!(sectors.len() > 40, "{} sectors", sectors.len());
     let mut seen = [false; 43];
@@ -221,33 +234,38 @@ fn subsets_of_the_pages_and_sectors_of_a_long_batch_keep_what_was_acknowledged()
     for round in 0..search_size(150, 4000u64) {
         // From nearly all of the sectors to few of them, in random choice.
         let lost_of_64 = [1, 2, 4, 8, 16, 32][round as usize % 6];
-        let kept = sectors.iter().copied().filter(|_| {
+        let mut kept = Vec::new();
+        for &sector in &sectors {
             state ^= state << 13;
             state ^= state >> 7;
             state ^= state << 17;
-            state % 64 >= lost_of_64
-        });
-        seen[recover_with((synced, written), kept, SECTOR, (12, &batches[1]))] = true;
+            if state % 64 >= lost_of_64 {
+                kept.push(sector);
+            }
+        }
+        seen[recover_with((synced, written), kept.into_iter(), SECTOR, (12, &batches[1]))] = true;
     }
     assert!(seen.iter().filter(|seen| **seen).count() > 15, "{seen:?}");
 }
 
 #[test]
 fn every_prefix_of_an_unsynced_batch_keeps_what_was_acknowledged() {
-    let batches: [Batch; 2] = [(1, 3, mixed_bytes), (4, 12, mixed_bytes)];
-    let images = write(32 << 10, &batches);
-    let (synced, written) = (&images[1], &images[2]);
+    let batches: [BatchSpec; 2] = [(1, 3, mixed_bytes), (4, 12, mixed_bytes)];
+    let images = write_new_segment(32 << 10, &batches);
+    let synced = &images[1];
+    let written = &images[2];
     let changed = |i: &usize| synced[*i] != written[*i];
     let first = (0..synced.len()).find(changed).unwrap();
     let last = (0..synced.len()).rev().find(changed).unwrap();
+
     let mut counts = Vec::new();
     for length in (first..=last + 1).step_by(search_size(61, 7)).chain([last + 1]) {
         let mut image = synced.clone();
         image[first..length].copy_from_slice(&written[first..length]);
-        let (found, outcome) = scan(&image).unwrap();
-        check(&found, 3, 12, mixed_bytes);
-        counts.push(found.len());
-        go_on(image, &outcome, found.len());
+        let (recovered, outcome) = scan(&image).unwrap();
+        check(&recovered, 3, 12, mixed_bytes);
+        counts.push(recovered.len());
+        check_append(image, &outcome, recovered.len());
     }
     assert!(counts.is_sorted());
     assert_eq!((counts[0], counts[counts.len() - 1]), (3, 12));
@@ -265,35 +283,37 @@ fn flips_per_word() -> u64 {
 /// Flips single bits, and checks that the transactions up to `watermark` survive. Returns how often
 /// the log was unchanged, truncated and refused.
 fn flip_all(image: &[u8], txns: i64, watermark: i64) -> [u64; 3] {
-    let (mut same, mut cut, mut refused) = (0, 0, 0);
-    let mut bad = image.to_vec();
+    let mut unchanged = 0;
+    let mut truncated = 0;
+    let mut refused = 0;
+    let mut damaged = image.to_vec();
     let stride = 32 / flips_per_word() as usize;
     for flip in 0..image.len() * 8 / stride {
         let bit = flip * stride + flip % stride;
-        bad[bit / 8] ^= 1 << (bit % 8);
-        match scan(&bad) {
+        damaged[bit / 8] ^= 1 << (bit % 8);
+        match scan(&damaged) {
             Err(_) => refused += 1,
-            Ok((found, _)) => {
-                check(&found, watermark, txns, short);
-                if found.len() as i64 == txns { same += 1 } else { cut += 1 }
+            Ok((recovered, _)) => {
+                check(&recovered, watermark, txns, short);
+                if recovered.len() as i64 == txns { unchanged += 1 } else { truncated += 1 }
             }
         }
-        bad[bit / 8] ^= 1 << (bit % 8);
+        damaged[bit / 8] ^= 1 << (bit % 8);
     }
-    [same, cut, refused]
+    [unchanged, truncated, refused]
 }
 
 #[test]
 fn every_flipped_bit_of_a_log_is_harmless_or_a_cut_above_the_watermark_or_refused() {
-    let batches: [Batch; 3] = [(1, 4, short), (5, 9, short), (10, 14, short)];
-    let images = write(8 << 10, &batches);
+    let batches: [BatchSpec; 3] = [(1, 4, short), (5, 9, short), (10, 14, short)];
+    let images = write_new_segment(8 << 10, &batches);
     let record = crate::disk::log::record::bytes_for(100) as u64 / 4 * flips_per_word();
     let header = crate::disk::log::segment::HEADER_BYTES as u64 / 4 * flips_per_word();
     // The process was killed: the last batch proves only that 9 was durable.
-    let [same, cut, refused] = flip_all(&images[3], 14, 9);
-    assert_eq!((cut, refused), (5 * record, header + 9 * record));
-    assert_eq!(same, (8 << 10) / 4 * flips_per_word() - cut - refused);
+    let [unchanged, truncated, refused] = flip_all(&images[3], 14, 9);
+    assert_eq!((truncated, refused), (5 * record, header + 9 * record));
+    assert_eq!(unchanged, (8 << 10) / 4 * flips_per_word() - truncated - refused);
     // A clean stop leaves a mark: nothing at all can be lost in silence but the mark itself.
-    let [_, cut, refused] = flip_all(&images[4], 14, 14);
-    assert_eq!((cut, refused), (0, header + 14 * record));
+    let [_, truncated, refused] = flip_all(&images[4], 14, 14);
+    assert_eq!((truncated, refused), (0, header + 14 * record));
 }

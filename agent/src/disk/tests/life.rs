@@ -36,6 +36,7 @@ fn a_log_grows_over_segments_and_comes_back() {
     log.writer.close().unwrap();
     drop(dir);
     assert!(list_segments(&test.path().join("zk-agent")).unwrap().len() >= 3);
+
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=5000, 1000);
     assert_eq!(recovery.last, Zxid(5000));
@@ -43,6 +44,7 @@ fn a_log_grows_over_segments_and_comes_back() {
     log.write(5001..=5001, 1000);
     drop(log);
     drop(dir);
+
     let (_dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=5001, 1000);
     assert_eq!(recovery.notes, Vec::<String>::new());
@@ -85,11 +87,13 @@ fn a_snapshot_cuts_the_log_short_and_old_segments_are_cleared() {
     }
     log.writer.close().unwrap();
     drop(dir);
+
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_eq!(state.pieces, [b"state at 800".to_vec()]);
     assert_eq!((recovery.snapshot, recovery.last), (Some(Zxid(800)), Zxid(801)));
     assert_txns(&state, 801..=801, 8000);
     drop((dir, recovery));
+
     let newest = list_snapshots(&test.path().join("zk-agent")).unwrap().pop().unwrap().1;
     fs::write(&newest, b"damaged").unwrap();
     let (_dir, recovery, state) = recover_all(test.path()).unwrap();
@@ -108,17 +112,19 @@ fn a_torn_tail_is_wiped_and_the_log_goes_on() {
     // No mark: the process died.
     drop(log);
     drop(dir);
+
     let path = list_segments(&test.path().join("zk-agent")).unwrap()[0].1.clone();
     let file = fs::File::options().read(true).write(true).open(&path).unwrap();
     let record = crate::disk::log::record::bytes_for(200) as u64;
-    let at = crate::disk::log::segment::RECORDS_START + 14 * record;
-    file.write_all_at(&[0xff; 16], at + 40).unwrap();
+    let offset = crate::disk::log::segment::RECORDS_START + 14 * record;
+    file.write_all_at(&[0xff; 16], offset + 40).unwrap();
     // The mark of the clean drop follows, and proves that 20 was durable.
     assert!(matches!(recover_all(test.path()), Err(DiskError::Corrupt { .. })));
     let mark = crate::disk::log::segment::RECORDS_START + 20 * record;
     file.write_all_at(&[0; 40], mark).unwrap();
     // A batch that was never durable has not raised the extent.
     crate::disk::directory::extent::Extent::default().save(&test.path().join("zk-agent")).unwrap();
+
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
     assert_txns(&state, 1..=14, 200);
     assert!(recovery.notes[0].contains("wiped records=5"), "{:?}", recovery.notes);
@@ -139,20 +145,22 @@ fn a_missing_segment_or_foreign_file_is_refused_and_an_empty_one_is_not() {
     }
     log.writer.close().unwrap();
     drop(dir);
-    let ours = test.path().join("zk-agent");
+
+    let agent_dir = test.path().join("zk-agent");
     let next = crate::disk::directory::layout::segment_path(
-        &ours,
-        list_segments(&ours).unwrap().len() as u64 + 1,
+        &agent_dir,
+        list_segments(&agent_dir).unwrap().len() as u64 + 1,
     );
     fs::write(&next, b"").unwrap();
     drop(recover_all(test.path()).unwrap());
     assert!(!next.exists());
-    assert!(list_spares(&ours).unwrap().len() <= 2);
-    let second = crate::disk::directory::layout::segment_path(&ours, 2);
+    assert!(list_spares(&agent_dir).unwrap().len() <= 2);
+
+    let second = crate::disk::directory::layout::segment_path(&agent_dir, 2);
     fs::rename(&second, test.path().join("aside")).unwrap();
     let error = recover_all(test.path()).unwrap_err();
     assert!(error.to_string().contains("missing"), "{error}");
-    fs::copy(crate::disk::directory::layout::segment_path(&ours, 1), &second).unwrap();
+    fs::copy(crate::disk::directory::layout::segment_path(&agent_dir, 1), &second).unwrap();
     let error = recover_all(test.path()).unwrap_err();
     assert!(error.to_string().contains("belongs elsewhere"), "{error}");
 }
@@ -188,13 +196,14 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start(recovery);
-    let ours = test.path().join("zk-agent");
+    let agent_dir = test.path().join("zk-agent");
     let deadline = Instant::now() + PATIENCE;
-    while list_segments(&ours).unwrap().len() < 2 {
+    while list_segments(&agent_dir).unwrap().len() < 2 {
         assert!(Instant::now() < deadline, "the next segment is made ahead");
         std::thread::sleep(Duration::from_millis(2));
     }
     let obstacle = block_third_segment(&test);
+
     let mut last = 0;
     let mut reports = Vec::new();
     while !reports.contains(&Report::Space(false)) {
@@ -211,6 +220,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     assert!(last > 1000, "the first segment and the reserve were used, last={last}");
     // One more turn was already on its way.
     log.write(last + 1..=last + 50, 1000);
+
     fs::remove_dir(obstacle).unwrap();
     log.wait(|report| *report == Report::Space(true));
     log.write(last + 51..=last + 3000, 1000);
@@ -303,10 +313,10 @@ fn block_third_segment(test: &TempDir) -> std::path::PathBuf {
 fn log_in(test: &TempDir, file: &str) -> Log {
     let (_dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut position = recovery.log;
-    let made = position.site.make(1, 1 << 20, &Default::default()).unwrap();
+    let segment = position.site.make(1, 1 << 20, &Default::default()).unwrap();
     let path = test.path().join("other");
     std::os::unix::fs::symlink(file, &path).unwrap();
-    position.current = Some((path, made.header, crate::disk::log::segment::RECORDS_START));
+    position.current = Some((path, segment.header, crate::disk::log::segment::RECORDS_START));
     Log::start_at(position)
 }
 
@@ -371,7 +381,9 @@ fn a_snapshot_makes_up_for_a_truncated_segment() {
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = Log::start(recovery);
     log.write(1..=10, 1000);
-    list_segments(dir.logs()).unwrap().iter().for_each(|(_, path)| fs::write(path, "").unwrap());
+    for (_, path) in list_segments(dir.logs()).unwrap() {
+        fs::write(path, "").unwrap();
+    }
     log.writer.check_files();
     log.write(11..=20, 1000);
     log.write(21..=1500, 1000);

@@ -24,7 +24,7 @@ use crate::disk::testing::{Collect, Log};
 use crate::disk::{DataDir, DiskError, LogPosition, Recovery};
 use crate::search_size::search_size;
 
-struct World {
+struct OperatorScenario {
     top: tempfile::TempDir,
     random: u64,
     folders: Folders,
@@ -62,7 +62,7 @@ fn listing(folders: &Folders) -> Vec<String> {
     all.filter(|name| name != "lock").collect()
 }
 
-impl World {
+impl OperatorScenario {
     fn draw(&mut self, below: usize) -> usize {
         self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (self.random >> 33) as usize % below
@@ -76,7 +76,8 @@ impl World {
         let to = Folders::new(&self.empty(), from.is_split().then(|| self.empty()).as_deref());
         let ours = [(&from.data, &to.data), (&from.logs, &to.logs)];
         let apache = [(&from.apache_data, &to.apache_data), (&from.apache_logs, &to.apache_logs)];
-        for (from, to) in ours.into_iter().chain(apache.into_iter().filter(|it| it.0.exists())) {
+        let existing = apache.into_iter().filter(|(source, _)| source.exists());
+        for (from, to) in ours.into_iter().chain(existing) {
             if fs::create_dir(to).is_ok() {
                 for name in names(from).unwrap().iter().filter(|name| !name.starts_with("spare-")) {
                     fs::copy(from.join(name), to.join(name)).unwrap();
@@ -97,11 +98,12 @@ impl World {
     }
 
     fn serve(&mut self) {
-        let (mut dir, recovery, found) = start(&self.folders).unwrap();
-        assert_eq!(found, self.acknowledged);
+        let (mut dir, recovery, recovered) = start(&self.folders).unwrap();
+        assert_eq!(recovered, self.acknowledged);
         if recovery.wants_snapshot {
             self.snapshot(&dir, snapshot_path(dir.data(), self.last()));
         }
+
         let mut position = recovery.log;
         let before = Zxid(self.last().0 - 1);
         match self.draw(6) {
@@ -112,7 +114,9 @@ impl World {
                 self.acknowledged = (0..last).map(|_| self.draw(256) as u8).collect();
                 self.snapshot(&dir, received_path(dir.data()));
                 position = replace_history(&mut dir, self.last(), None).unwrap();
-                if let Some(zxid) = imported.filter(|_| self.keeps_import) {
+                if self.keeps_import
+                    && let Some(zxid) = imported
+                {
                     dir.save_imported(zxid).unwrap();
                 }
             }
@@ -124,6 +128,7 @@ impl World {
             2 | 3 => position = LogPosition { current: None, ..position },
             _ => {}
         }
+
         let mut log = Log::start_at(position);
         for _ in 0..self.draw(4) {
             let txn = self.draw(256) as u8;
@@ -163,8 +168,9 @@ impl World {
             0 => (&old.logs, &new.logs, "log-"),
             _ => (&old.data, &new.data, "snapshot-"),
         };
-        let files =
-            Vec::from_iter(names(from).unwrap().into_iter().filter(|it| it.starts_with(prefix)));
+        let files = Vec::from_iter(
+            names(from).unwrap().into_iter().filter(|name| name.starts_with(prefix)),
+        );
         if from == to || files.is_empty() {
             return false;
         }
@@ -177,24 +183,28 @@ impl World {
     }
 
     fn blunder(&mut self) {
-        let (earlier, kind) = (self.draw(self.copies.len()), self.draw(9));
-        let (now, old) = (&self.folders, &self.copies[earlier]);
-        let (data, logs, what) = match kind {
-            0 => (&now.data_dir, &self.empty(), "an empty dataLogDir"),
-            1 => (&now.data_dir, &now.data_dir, "no dataLogDir"),
-            2 => (&now.log_dir, &now.data_dir, "swapped"),
-            3 => (&self.empty(), &now.log_dir, "an empty dataDir"),
-            4 => (&now.log_dir, &now.log_dir, "the log as dataDir"),
-            5 => (&now.data_dir, &old.log_dir, "an old log"),
-            6 => (&old.data_dir, &now.log_dir, "an old dataDir"),
-            _ => (&now.data_dir, &now.log_dir, "files gone"),
+        let earlier = self.draw(self.copies.len());
+        let kind = self.draw(9);
+        let current = &self.folders;
+        let old = &self.copies[earlier];
+        let (data, logs, mistake) = match kind {
+            0 => (&current.data_dir, &self.empty(), "an empty dataLogDir"),
+            1 => (&current.data_dir, &current.data_dir, "no dataLogDir"),
+            2 => (&current.log_dir, &current.data_dir, "swapped"),
+            3 => (&self.empty(), &current.log_dir, "an empty dataDir"),
+            4 => (&current.log_dir, &current.log_dir, "the log as dataDir"),
+            5 => (&current.data_dir, &old.log_dir, "an old log"),
+            6 => (&old.data_dir, &current.log_dir, "an old dataDir"),
+            _ => (&current.data_dir, &current.log_dir, "files gone"),
         };
+
         let wrong = self.copy(&Folders::new(data, Some(logs)));
         match kind {
             // As an older release leaves them.
             0..=3 if self.draw(2) == 0 => {
                 for dir in [&wrong.data, &wrong.logs] {
-                    [EXTENT, GENERATION].iter().for_each(|name| remove_all(dir, name));
+                    remove_all(dir, EXTENT);
+                    remove_all(dir, GENERATION);
                 }
             }
             7 => remove_all(&wrong.data, "snapshot-"),
@@ -207,7 +217,7 @@ impl World {
             }
             _ => {}
         }
-        self.verify(&wrong, what);
+        self.verify(&wrong, mistake);
     }
 
     /// The server may go back to an older snapshot, or to Apache's files, only if the log leads on from there.
@@ -218,22 +228,23 @@ impl World {
         };
         fs::write(newest, "damaged").unwrap();
         match start(&wrong) {
-            Ok((.., found)) => assert_eq!(found, self.acknowledged, "a damaged snapshot"),
+            Ok((.., recovered)) => assert_eq!(recovered, self.acknowledged, "a damaged snapshot"),
             Err(error) => assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED, "{error}"),
         }
     }
 
-    fn verify(&self, folders: &Folders, what: &str) {
+    fn verify(&self, folders: &Folders, mistake: &str) {
         let before = listing(folders);
         match start(folders) {
-            Ok((.., found)) => assert_eq!(found, self.acknowledged, "{what}"),
+            Ok((.., recovered)) => assert_eq!(recovered, self.acknowledged, "{mistake}"),
             Err(error) => {
-                assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED, "{what}: {error}");
-                assert!(!error.is_damage(), "{what}: {error}");
-                assert_eq!(listing(folders), before, "{what}");
+                assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED, "{mistake}: {error}");
+                assert!(!error.is_damage(), "{mistake}: {error}");
+                assert_eq!(listing(folders), before, "{mistake}");
             }
         }
-        [&folders.data, &folders.logs].iter().for_each(|dir| remove_all(dir, ""));
+        remove_all(&folders.data, "");
+        remove_all(&folders.logs, "");
     }
 }
 
@@ -241,18 +252,26 @@ fn search(seed: u64, keeps_import: bool) {
     println!("seed {seed}");
     let top = tempfile::tempdir().unwrap();
     let folders = Folders::new(&top.path().join("data"), None);
-    let (acknowledged, copies) = (Vec::new(), Vec::new());
-    let mut world = World { top, random: seed, folders, acknowledged, copies, keeps_import };
+    let mut scenario = OperatorScenario {
+        top,
+        random: seed,
+        folders,
+        acknowledged: Vec::new(),
+        copies: Vec::new(),
+        keeps_import,
+    };
     if seed % 2 == 1 {
-        world.acknowledged = (0..=world.draw(4)).map(|_| world.draw(256) as u8).collect();
-        write_apache_log(&world.folders, &world.acknowledged);
+        scenario.acknowledged = (0..=scenario.draw(4)).map(|_| scenario.draw(256) as u8).collect();
+        write_apache_log(&scenario.folders, &scenario.acknowledged);
     }
     for _ in 0..6 {
-        world.serve();
-        world.damage_snapshot();
-        world.copies.push(world.copy(&world.folders));
-        (0..8).for_each(|_| world.blunder());
-        world.relocate();
+        scenario.serve();
+        scenario.damage_snapshot();
+        scenario.copies.push(scenario.copy(&scenario.folders));
+        for _ in 0..8 {
+            scenario.blunder();
+        }
+        scenario.relocate();
     }
 }
 
@@ -260,18 +279,23 @@ fn search(seed: u64, keeps_import: bool) {
 fn a_start_has_all_acknowledged_txns_or_is_refused() {
     let count =
         std::env::var("ZK_DISK_SEEDS").map_or(search_size(1, 6), |count| count.parse().unwrap());
-    (0..count).for_each(|seed| search(seed, false));
+    for seed in 0..count {
+        search(seed, false);
+    }
 }
 
 #[test]
 #[should_panic(expected = "left == right` failed: a damaged snapshot")]
 fn the_search_finds_a_restore_that_is_undone() {
-    (1..200).step_by(2).for_each(|seed| search(seed, true));
+    for seed in (1..200).step_by(2) {
+        search(seed, true);
+    }
 }
 
 #[test]
 fn a_move_to_a_disk_without_room_moves_nothing() {
-    let (top, small) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+    let top = tempfile::tempdir().unwrap();
+    let small = tempfile::tempdir_in("/dev/shm").unwrap();
     let old = Folders::new(top.path(), None);
     let (dir, recovery, _) = start(&old).unwrap();
     Log::start(recovery).write(1..=1, 100);
@@ -294,14 +318,14 @@ fn an_idle_log_gets_a_mark() {
     let mut log = Log::start(recovery);
     log.write(1..=1, 100);
     let path = &list_segments(dir.logs()).unwrap()[0].1;
-    let (header, began) =
-        (SegmentFile::open(path).unwrap().unwrap().header, std::time::Instant::now());
+    let header = SegmentFile::open(path).unwrap().unwrap().header;
+    let began = std::time::Instant::now();
     loop {
         let mut bytes = fs::read(path).unwrap();
         bytes[4096 + 50] ^= 1;
-        let found =
+        let scanned =
             scan_log(&[Part { path, header, source: &bytes }], None, &mut |_, _, _, _| Ok(()));
-        if found.is_err()
+        if scanned.is_err()
             && crate::disk::directory::whole::stored_zxid(dir.folders()).unwrap() == Zxid(1)
         {
             return;

@@ -19,7 +19,7 @@ use users::UsersWatch;
 type Reloaded = Result<Box<Settings>, String>;
 
 /// Keys that a reconfig takes out of the file; the last two only if the server's line has that address.
-const OF_THE_LIST: [&str; 3] = ["peerType", "clientPort", "clientPortAddress"];
+const MEMBERSHIP_KEYS: [&str; 3] = ["peerType", "clientPort", "clientPortAddress"];
 
 /// The state of reloads.
 pub struct Reloader {
@@ -41,7 +41,8 @@ impl Reloader {
         let source = settings.source_for_reloads(source);
         let pool = Pool::new("reload", 1, wake);
         let users = UsersWatch::new(source.clone(), wake);
-        let (current, in_force) = (settings.to_string(), InForce::of(settings));
+        let current = settings.to_string();
+        let in_force = InForce::of(settings);
         let admission = Admission::of(settings);
         Reloader { users, source, current, in_force, admission, pool, again: false, count: 0 }
     }
@@ -67,7 +68,7 @@ impl Reloader {
         }
         systemd.reloading();
         let source = self.source.clone();
-        let read = move || settings::load(&source).map(Box::new).map_err(|why| why.to_string());
+        let read = move || settings::load(&source).map(Box::new).map_err(|error| error.to_string());
         self.pool.run(read).map_err(|error| error.to_string())
     }
 
@@ -90,8 +91,8 @@ impl Reloader {
     /// Reports the outcome. Returns true instead if another reload was requested meanwhile: only its
     /// outcome is reported.
     pub(super) fn finish(&mut self, outcome: &Outcome, systemd: &mut Systemd, now_ms: i64) -> bool {
-        if let Err(why) = outcome {
-            log::error!("{RELOAD_REFUSED} reason=\"{why}\"");
+        if let Err(error) = outcome {
+            log::error!("{RELOAD_REFUSED} reason=\"{error}\"");
         }
         if self.again {
             systemd.ready();
@@ -130,25 +131,37 @@ impl InForce {
     fn reload(&mut self, new: &Settings) -> Vec<Change> {
         let stays_member = self.keys.has(Part::Ensemble) && new.peers.is_some();
         let is_dynamic = stays_member && new.core.reconfig_enabled;
-        let lists_client =
-            new.core.ensemble.iter().any(|it| it.members.clients.contains_key(&it.me));
-        let passed_over: &[&str] = match (stays_member, is_dynamic) {
-            (_, true) if !new.lists_servers => &OF_THE_LIST[..if lists_client { 3 } else { 1 }],
-            // Without reconfigs a member has no use for it; the container sets it as its list grows.
-            (true, false) => &["standaloneEnabled"],
-            _ => &[],
+        let lists_client = new
+            .core
+            .ensemble
+            .as_ref()
+            .is_some_and(|ensemble| ensemble.members.clients.contains_key(&ensemble.me));
+        let ignored_keys: &[&str] = if is_dynamic && !new.lists_servers {
+            &MEMBERSHIP_KEYS[..if lists_client { 3 } else { 1 }]
+        } else if stays_member && !is_dynamic {
+            // This key has no effect on a member without reconfig. The container entry point
+            // changes it when the membership grows.
+            &["standaloneEnabled"]
+        } else {
+            &[]
         };
-        let mut changes = self.keys.reload(&new.effective, passed_over);
+        let mut changes = self.keys.reload(&new.effective, ignored_keys);
+
         // A section of the JAAS file decides this, also without a change of any key.
         if self.keys.has(Part::Sasl) != new.sasl.is_some() {
             let text = if new.sasl.is_some() { "SASL" } else { "no SASL" }.to_owned();
             changes.push(Change { text, is_applied: false });
         }
-        let before = std::mem::replace(&mut self.list, new.list());
-        let own = new.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));
-        let own = own.filter(|own| stays_member && before.iter().any(|it| it.starts_with(own)));
-        for line in self.list.iter().filter(|line| !is_dynamic && !before.contains(line)) {
-            let is_applied = own.as_ref().is_some_and(|own| !line.starts_with(own));
+
+        let previous = std::mem::replace(&mut self.list, new.list());
+        let own_prefix =
+            new.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));
+        let own_prefix = own_prefix.filter(|own_prefix| {
+            stays_member && previous.iter().any(|line| line.starts_with(own_prefix))
+        });
+        for line in self.list.iter().filter(|line| !is_dynamic && !previous.contains(line)) {
+            let is_applied =
+                own_prefix.as_ref().is_some_and(|own_prefix| !line.starts_with(own_prefix));
             changes.push(Change { text: line.clone(), is_applied });
         }
         changes

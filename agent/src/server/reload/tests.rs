@@ -6,7 +6,7 @@ use super::*;
 use crate::settings::keys::{self, Key, Support, ValueType};
 use crate::settings::values::Scope;
 
-const ALONE: &str = "dataDir=HERE\nclientPort=1\n";
+const STANDALONE: &str = "dataDir=HERE\nclientPort=1\n";
 /// Its stores are missing, so it is only checked.
 const MEMBER: &str = "dataDir=HERE\nclientPort=1\nsecureClientPort=2\ninitLimit=5\nsyncLimit=5\n\
     server.1=127.0.0.1:3:4\nserver.2=127.0.0.1:5:6\nserver.3=127.0.0.1:8:9\n\
@@ -19,11 +19,11 @@ const MEMBER: &str = "dataDir=HERE\nclientPort=1\nsecureClientPort=2\ninitLimit=
     metricsProvider.className=PrometheusMetricsProvider\nmetricsProvider.httpsPort=10\n\
     metricsProvider.ssl.keyStore.location=HERE/k\nmetricsProvider.ssl.trustStore.location=HERE/t\n";
 
-struct Host(tempfile::TempDir);
+struct ConfigDirectory(tempfile::TempDir);
 
-impl Host {
-    fn new() -> Host {
-        let host = Host(tempfile::tempdir().unwrap());
+impl ConfigDirectory {
+    fn new() -> ConfigDirectory {
+        let host = ConfigDirectory(tempfile::tempdir().unwrap());
         fs::write(host.0.path().join("myid"), "1").unwrap();
         host
     }
@@ -65,23 +65,24 @@ fn samples(key: &Key) -> &'static [&'static str] {
 #[test]
 fn no_key_changes_in_silence() {
     // One has a single valid value, and the list has a test of its own.
-    let is_walked = |key: &Key| {
+    let is_tested = |key: &Key| {
         let is_list = keys::is_server_list_key(key.name) || key.name == "dynamicConfigFile";
         key.support == Support::Honoured && key.name != "electionAlg" && !is_list
     };
-    let host = Host::new();
+    let host = ConfigDirectory::new();
     let dynamic = format!("{MEMBER}reconfigEnabled=true\n");
-    let bases = [ALONE, MEMBER, &dynamic].map(|text| (text, host.load(text).expect(text)));
+    let bases = [STANDALONE, MEMBER, &dynamic].map(|text| (text, host.load(text).expect(text)));
     let mut silent = Vec::new();
-    for key in keys::all().filter(is_walked) {
-        let (name, mut is_seen) = (key.name.replace('*', "x"), false);
+    for key in keys::all().filter(is_tested) {
+        let name = key.name.replace('*', "x");
+        let mut is_seen = false;
         for ((text, before), value) in
             bases.iter().flat_map(|base| samples(&key).iter().map(move |value| (base, value)))
         {
             let Some(after) = host.load(&format!("{text}{name}={value}")) else { continue };
             let change = |from: &Settings, to| {
-                let changes = InForce::of(from).reload(to).into_iter();
-                changes.into_iter().find(|it| it.text.split('=').next() == Some(&name))
+                let changes = InForce::of(from).reload(to);
+                changes.into_iter().find(|change| change.text.split('=').next() == Some(&name))
             };
             let (Some(set), Some(unset)) = (change(before, &after), change(&after, before)) else {
                 continue;
@@ -93,22 +94,25 @@ fn no_key_changes_in_silence() {
             assert!(key.value_type != ValueType::Secret || !shown.contains(value), "{name}");
             is_seen = true;
         }
-        silent.extend((!is_seen).then_some(name));
+        if !is_seen {
+            silent.push(name);
+        }
     }
     assert_eq!(silent, [""; 0]);
 }
 
 #[test]
 fn what_needs_a_restart_is_named_until_it_is_undone() {
-    let host = Host::new();
-    let mut in_force = InForce::of(&host.load(ALONE).unwrap());
+    let host = ConfigDirectory::new();
+    let mut in_force = InForce::of(&host.load(STANDALONE).unwrap());
     let mut reload = |more: &str| -> Vec<String> {
-        let changes = in_force.reload(&host.load(&format!("{ALONE}{more}")).unwrap());
+        let changes = in_force.reload(&host.load(&format!("{STANDALONE}{more}")).unwrap());
         changes.into_iter().map(logged).collect()
     };
-    let (both, waits) = ("skipACL=yes\nmaxCnxns=7", "skipACL=yes (needs a restart)");
-    assert_eq!(reload(both), ["maxCnxns=7", waits]);
-    assert_eq!(reload(both), [waits]);
+    let both = "skipACL=yes\nmaxCnxns=7";
+    let needs_restart = "skipACL=yes (needs a restart)";
+    assert_eq!(reload(both), ["maxCnxns=7", needs_restart]);
+    assert_eq!(reload(both), [needs_restart]);
     assert_eq!(reload("maxCnxns=7\nenforceQuota=FALSE"), [""; 0]);
     let without_port = "ssl.keyStore.location=/k (needs a restart)";
     assert_eq!(reload("maxCnxns=7\nssl.keyStore.location=/k"), [without_port]);
@@ -116,29 +120,30 @@ fn what_needs_a_restart_is_named_until_it_is_undone() {
 
 #[test]
 fn only_the_own_line_of_the_list_needs_a_restart() {
-    let host = Host::new();
+    let host = ConfigDirectory::new();
     let moved = host.load(&MEMBER.replace(":3:4", ":3:11").replace(":5:6", ":5:12")).unwrap();
     let changes = InForce::of(&host.load(MEMBER).unwrap()).reload(&moved);
-    let applied: Vec<_> = changes.iter().map(|it| (&it.text[..8], it.is_applied)).collect();
+    let applied: Vec<_> =
+        changes.iter().map(|change| (&change.text[..8], change.is_applied)).collect();
     assert_eq!(applied, [("server.1", false), ("server.2", true)]);
 }
 
 #[test]
 fn beside_a_dynamic_file_only_ports_of_the_list_change_without_a_word() {
-    let host = Host::new();
+    let host = ConfigDirectory::new();
     let load = |client: &str, more: &str| {
         let list = format!("server.1=127.0.0.1:3:4{client}\nserver.2=127.0.0.1:5:6\n");
         fs::write(host.0.path().join("list"), list).unwrap();
         let text = "dataDir=HERE\ninitLimit=5\nsyncLimit=5\nreconfigEnabled=true\n";
         host.load(&format!("{text}dynamicConfigFile=HERE/list\n{more}")).unwrap()
     };
-    let named = |old: Settings, new: Settings| -> Vec<String> {
+    let reported_changes = |old: Settings, new: Settings| -> Vec<String> {
         InForce::of(&old).reload(&new).into_iter().map(logged).collect()
     };
-    assert_eq!(named(load(";7", ""), load(";8", "")), [""; 0]);
-    let edited = named(load("", "clientPort=7"), load("", "clientPort=8"));
+    assert_eq!(reported_changes(load(";7", ""), load(";8", "")), [""; 0]);
+    let edited = reported_changes(load("", "clientPort=7"), load("", "clientPort=8"));
     assert_eq!(edited, ["clientPort=8 (needs a restart)"]);
     let tls = "secureClientPort=9\nssl.clientAuth=none\nssl.keyStore.location=HERE/k";
-    let added = named(load(";7", ""), load(";7", tls));
+    let added = reported_changes(load(";7", ""), load(";7", tls));
     assert!(added.contains(&"secureClientPort=9 (needs a restart)".to_owned()), "{added:?}");
 }

@@ -12,7 +12,7 @@ use crate::settings::{self, SaslSettings, Settings, Source};
 use crate::worker::{Pool, Wake};
 
 /// Time between two checks of the file, in ms.
-const LOOK_EVERY_MS: i64 = 5000;
+const CHECK_INTERVAL_MS: i64 = 5000;
 
 /// The state of the checks, which run on a helper thread.
 pub struct UsersWatch {
@@ -28,21 +28,24 @@ impl UsersWatch {
         UsersWatch { source, helper: Pool::new("users", 1, wake), stamp: None, due_ms: 0 }
     }
 
-    pub fn look(&mut self, sasl: &mut Sasl, in_force: &Effective, now_ms: i64) {
+    pub fn look(&mut self, sasl: &mut Sasl, active: &Effective, now_ms: i64) {
         let Some(SaslSettings { users_file: Some(file), .. }) = sasl.settings() else {
             return;
         };
         if let Some((stamp, new)) = self.helper.next_result() {
             self.stamp = stamp;
             let Some(new) = new else { return };
-            if !in_force.agrees_with(&new.effective, &[Part::Logins, Part::Sasl]) {
-                return log::warn!("settings: needs_reload the settings of SASL were edited");
+            if !active.agrees_with(&new.effective, &[Part::Logins, Part::Sasl]) {
+                log::warn!("settings: needs_reload the SASL settings have changed");
+                return;
             }
             sasl.replace(new.sasl);
         } else if now_ms >= self.due_ms && self.helper.pending() == 0 {
-            self.due_ms = now_ms + LOOK_EVERY_MS;
-            let (source, file, before) = (self.source.clone(), file.clone(), self.stamp.clone());
-            if let Err(error) = self.helper.run(move || read_if_changed(&source, &file, before)) {
+            self.due_ms = now_ms + CHECK_INTERVAL_MS;
+            let source = self.source.clone();
+            let file = file.clone();
+            let previous = self.stamp.clone();
+            if let Err(error) = self.helper.run(move || read_if_changed(&source, &file, previous)) {
                 log::error!("settings: users_not_looked_at error=\"{error}\"");
             }
         }
@@ -53,10 +56,10 @@ impl UsersWatch {
 fn read_if_changed(
     source: &Source,
     file: &Path,
-    before: Option<Stamp>,
+    previous: Option<Stamp>,
 ) -> (Option<Stamp>, Option<Box<Settings>>) {
     let current = Some(stamp(file));
-    if current == before {
+    if current == previous {
         return (current, None);
     }
     match settings::load(source) {

@@ -65,14 +65,14 @@ pub const EVENTS: &[(u128, &str)] = &[
 
 /// The id of a line, if it has one.
 pub fn id_of(line: &str) -> Option<u128> {
-    let found = EVENTS.iter().find(|(_, begins)| {
+    let event = EVENTS.iter().find(|(_, prefix)| {
         // The match must end at a word boundary.
-        line.strip_prefix(begins).is_some_and(|rest| {
+        line.strip_prefix(prefix).is_some_and(|rest| {
             let next = rest.bytes().next();
             next.is_none_or(|byte| !byte.is_ascii_alphanumeric() && byte != b'_')
         })
     });
-    found.map(|(id, _)| *id)
+    event.map(|(id, _)| *id)
 }
 
 #[cfg(test)]
@@ -93,8 +93,8 @@ mod tests {
     fn no_two_events_are_one() {
         let ids: BTreeSet<u128> = EVENTS.iter().map(|(id, _)| *id).collect();
         assert_eq!(ids.len(), EVENTS.len());
-        for (id, begins) in EVENTS {
-            assert_eq!(id_of(begins), Some(*id), "{begins}: another one begins like it");
+        for (id, prefix) in EVENTS {
+            assert_eq!(id_of(prefix), Some(*id), "{prefix}: another one begins like it");
         }
     }
 }

@@ -18,7 +18,7 @@ use log::{Level, Record};
 use nix::sys::stat::fstat;
 
 /// Where the journal listens.
-const SOCKET: &str = "/run/systemd/journal/socket";
+const SOCKET_PATH: &str = "/run/systemd/journal/socket";
 /// Longest line: the least buffer of a datagram socket is 200 KiB.
 pub const LINE_BYTES_MAX: usize = 32 << 10;
 /// Pairs of a line that are parsed, and the longest value that becomes a field.
@@ -44,8 +44,10 @@ impl Journal {
     /// The journal, if stderr leads to it.
     pub fn of_stderr() -> Option<Journal> {
         let stream = std::env::var("JOURNAL_STREAM").ok()?;
-        let journal = leads_to(&stream).then(|| Journal::at(Path::new(SOCKET)));
-        journal.and_then(Result::ok)
+        if !is_stderr(&stream) {
+            return None;
+        }
+        Journal::at(Path::new(SOCKET_PATH)).ok()
     }
 
     /// The journal that listens at a path.
@@ -69,7 +71,7 @@ impl Journal {
 }
 
 /// Whether stderr is the stream that the variable names, `device:inode`.
-fn leads_to(stream: &str) -> bool {
+fn is_stderr(stream: &str) -> bool {
     let Some((device, inode)) = stream.split_once(':') else { return false };
     fstat(io::stderr())
         .is_ok_and(|stat| device.parse() == Ok(stat.st_dev) && inode.parse() == Ok(stat.st_ino))
@@ -77,25 +79,30 @@ fn leads_to(stream: &str) -> bool {
 
 /// A record as an entry. `line`: its text, which holds no control characters but tabs.
 pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
-    let line = cut(line, LINE_BYTES_MAX);
+    let line = truncate(line, LINE_BYTES_MAX);
     let mut out = String::with_capacity(line.len() + 256);
     let mut field = |name: &str, value: &str| {
         let _ = writeln!(out, "{name}={value}");
     };
+
     field("MESSAGE", line);
     field("PRIORITY", &priority.to_string());
     field("SYSLOG_IDENTIFIER", "zk-agent");
     let from_core = record.target() == "core";
     // All messages of the core are logged from one source line, so file and line would be useless.
-    if let (false, Some(file), Some(at)) = (from_core, record.file(), record.line()) {
+    if !from_core
+        && let Some(file) = record.file()
+        && let Some(line_number) = record.line()
+    {
         field("CODE_FILE", file);
-        field("CODE_LINE", &at.to_string());
+        field("CODE_LINE", &line_number.to_string());
     }
     let server = SERVER_ID.load(Ordering::Relaxed);
     if server != NO_ID {
         field("ZK_SERVER_ID", &server.to_string());
     }
-    let line = line.strip_prefix("core: ").filter(|_| from_core).unwrap_or(line);
+
+    let line = if from_core { line.strip_prefix("core: ").unwrap_or(line) } else { line };
     // Data from clients appears at debug level only, and must not get a message id.
     if record.level() <= Level::Info
         && let Some(id) = events::id_of(line)
@@ -111,7 +118,7 @@ pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
     out.into_bytes()
 }
 
-fn cut(text: &str, bytes_max: usize) -> &str {
+fn truncate(text: &str, bytes_max: usize) -> &str {
     let mut end = bytes_max.min(text.len());
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -122,21 +129,22 @@ fn cut(text: &str, bytes_max: usize) -> &str {
 /// The fields of a line `room: event key=value`, the first of each name. They end at the first
 /// quote, because a client's text is logged in quotes and may itself contain one.
 fn line_fields(line: &str, field: &mut dyn FnMut(&str, &str)) {
-    let (line, mut seen) = (line.split('"').next().unwrap_or(line), [false; 5]);
+    let line = line.split('"').next().unwrap_or(line);
+    let mut seen = [false; 5];
     let pairs = line.split(' ').filter_map(|word| word.split_once('=')).take(PAIRS_MAX);
     for (key, value) in pairs {
         let value = value.trim_end_matches([':', ',']);
-        let number = value.parse::<i64>().is_ok();
-        let (at, name) = match key {
+        let is_number = value.parse::<i64>().is_ok();
+        let (index, name) = match key {
             "zxid" | "first_zxid" => (0, "ZK_ZXID"),
             "session" => (1, "ZK_SESSION"),
             "epoch" => (2, "ZK_EPOCH"),
-            "server" | "leader" if number => (3, "ZK_PEER"),
+            "server" | "leader" if is_number => (3, "ZK_PEER"),
             "peer" if line.starts_with("net: ") => (4, "ZK_CLIENT"),
             _ => continue,
         };
-        if !std::mem::replace(&mut seen[at], true) {
-            field(name, cut(value, VALUE_BYTES_MAX));
+        if !std::mem::replace(&mut seen[index], true) {
+            field(name, truncate(value, VALUE_BYTES_MAX));
         }
     }
 }
@@ -152,7 +160,7 @@ fn audit_fields(line: &str, field: &mut dyn FnMut(&str, &str)) {
             "result" => "ZK_RESULT",
             _ => continue,
         };
-        field(name, cut(value, VALUE_BYTES_MAX));
+        field(name, truncate(value, VALUE_BYTES_MAX));
     }
 }
 
@@ -169,32 +177,48 @@ mod tests {
 
     #[test]
     fn nothing_in_or_after_quotes_becomes_a_field() {
-        let all = fields("a", r#"net: refused peer=b reason="user " session=0x1 zxid=0x2 "x""#);
-        let own: Vec<&String> = all.iter().filter(|it| it.starts_with("ZK_")).collect();
-        assert!(own.iter().any(|it| *it == "ZK_CLIENT=b"), "{own:?}");
-        assert!(!own.iter().any(|it| it.contains("=0x")), "{own:?}");
+        let entry_fields =
+            fields("a", r#"net: refused peer=b reason="user " session=0x1 zxid=0x2 "x""#);
+        let zk_fields: Vec<&String> =
+            entry_fields.iter().filter(|field| field.starts_with("ZK_")).collect();
+        assert!(zk_fields.iter().any(|field| *field == "ZK_CLIENT=b"), "{zk_fields:?}");
+        assert!(!zk_fields.iter().any(|field| field.contains("=0x")), "{zk_fields:?}");
     }
 
     #[test]
     fn a_line_becomes_fields() {
-        let all = fields("zk_agent::disk", "disk: digest_mismatch first_zxid=0x700000003 txns=4");
-        assert_eq!(all[0], "MESSAGE=disk: digest_mismatch first_zxid=0x700000003 txns=4");
-        for wanted in ["PRIORITY=6", "CODE_LINE=7", "ZK_ZXID=0x700000003"] {
-            assert!(all.iter().any(|line| line == wanted), "{wanted}: {all:?}");
+        let entry_fields =
+            fields("zk_agent::disk", "disk: digest_mismatch first_zxid=0x700000003 txns=4");
+        assert_eq!(entry_fields[0], "MESSAGE=disk: digest_mismatch first_zxid=0x700000003 txns=4");
+        for expected in ["PRIORITY=6", "CODE_LINE=7", "ZK_ZXID=0x700000003"] {
+            assert!(
+                entry_fields.iter().any(|line| line == expected),
+                "{expected}: {entry_fields:?}"
+            );
         }
-        assert!(all.iter().any(|line| line.starts_with("MESSAGE_ID=") && line.len() == 43));
+        assert!(
+            entry_fields.iter().any(|line| line.starts_with("MESSAGE_ID=") && line.len() == 43)
+        );
     }
 
     #[test]
     fn the_core_and_the_audit_have_fields_of_their_own() {
-        let all = fields("core", "core: ensemble: following leader=3 epoch=7 zxid=0x700000000");
-        for wanted in ["ZK_PEER=3", "ZK_EPOCH=7", "ZK_ZXID=0x700000000"] {
-            assert!(all.iter().any(|line| line == wanted), "{wanted}: {all:?}");
+        let entry_fields =
+            fields("core", "core: ensemble: following leader=3 epoch=7 zxid=0x700000000");
+        for expected in ["ZK_PEER=3", "ZK_EPOCH=7", "ZK_ZXID=0x700000000"] {
+            assert!(
+                entry_fields.iter().any(|line| line == expected),
+                "{expected}: {entry_fields:?}"
+            );
         }
-        assert!(!all.iter().any(|line| line.starts_with("CODE_")), "{all:?}");
-        let all = fields("audit", "audit: session=0x1\tip=::1\toperation=create\tznode=/a b");
-        for wanted in ["ZK_AUDIT=1", "ZK_SESSION=0x1", "ZK_OP=create", "ZK_PATH=/a b"] {
-            assert!(all.iter().any(|line| line == wanted), "{wanted}: {all:?}");
+        assert!(!entry_fields.iter().any(|line| line.starts_with("CODE_")), "{entry_fields:?}");
+        let entry_fields =
+            fields("audit", "audit: session=0x1\tip=::1\toperation=create\tznode=/a b");
+        for expected in ["ZK_AUDIT=1", "ZK_SESSION=0x1", "ZK_OP=create", "ZK_PATH=/a b"] {
+            assert!(
+                entry_fields.iter().any(|line| line == expected),
+                "{expected}: {entry_fields:?}"
+            );
         }
     }
 
@@ -206,8 +230,8 @@ mod tests {
         let listener = UnixDatagram::bind(&path).unwrap();
         let journal = Journal::at(&path).unwrap();
         let entry = [b'x'; LINE_BYTES_MAX + 1024];
-        let taken = (0..10_000).take_while(|_| journal.put(&entry)).count();
-        assert!((1..10_000).contains(&taken), "{taken} entries fit");
+        let accepted = (0..10_000).take_while(|_| journal.put(&entry)).count();
+        assert!((1..10_000).contains(&accepted), "{accepted} entries fit");
         let mut buffer = [0; 64];
         assert_eq!(listener.recv(&mut buffer).unwrap(), 0, "the empty one comes first");
         assert_eq!(listener.recv(&mut buffer).unwrap(), buffer.len(), "cut to the buffer");
@@ -216,9 +240,9 @@ mod tests {
 
     #[test]
     fn another_stream_is_not_the_journal() {
-        assert!(!leads_to("0:0"));
-        assert!(!leads_to("journal"));
+        assert!(!is_stderr("0:0"));
+        assert!(!is_stderr("journal"));
         let stat = fstat(io::stderr()).unwrap();
-        assert!(leads_to(&format!("{}:{}", stat.st_dev, stat.st_ino)));
+        assert!(is_stderr(&format!("{}:{}", stat.st_dev, stat.st_ino)));
     }
 }
