@@ -1,4 +1,4 @@
-//! The loop's side of clients: their ports and connections, and what admits them.
+//! Manages the client ports, client connections and admission control for the event loop.
 
 use mio::event::Event;
 use mio::{Registry, Token};
@@ -17,32 +17,32 @@ use crate::settings::Settings;
 use crate::sys::clock;
 use crate::worker::Wake;
 
-/// Clients that are served in one turn. Peers and the disk have their turn before the next ones.
+/// The maximum number of clients served in one turn, so that peers and the disk are not starved.
 pub const CLIENTS_PER_TURN_MAX: usize = 128;
-/// A client whose socket a network thread drives counts as this fraction of one.
+/// The number of clients on network threads that count as one client toward the per-turn limit.
 pub const HANDED_OFF_PER_CLIENT: usize = 8;
-/// Connections that are accepted in one turn. Each brings several requests, so a burst of clients that
-/// connects at once waits in the kernel and not in front of the connected clients.
+/// The maximum number of connections accepted in one turn. Each new connection sends several
+/// requests, so a burst should wait in the kernel's backlog rather than delay existing clients.
 const ACCEPTS_PER_TURN_MAX: usize = 16;
-/// The same while more clients wait than a turn serves.
+/// The lower accept limit that applies while more clients are ready than one turn can serve.
 const ACCEPTS_WHEN_BUSY_MAX: usize = 8;
 
-/// Everything between a client and the core.
+/// The components that sit between the clients and the core.
 pub struct ClientSide {
     pub(super) ports: Ports,
     pub(super) table: Clients,
     pub(super) sasl: Sasl,
-    /// `None` where no port takes TLS.
+    /// `None` if no client port accepts TLS.
     certificates: Option<Certificates>,
     throttle: Throttle,
-    /// The state of the generator that chooses which handshakes the throttle drops.
+    /// The state of the random number generator that chooses which handshakes the throttle drops.
     chance: u64,
-    /// Empty between turns; its memory is kept.
+    /// A scratch buffer that is empty between turns and is kept to avoid reallocation.
     pub(super) batches: Vec<(u32, Batch)>,
 }
 
 impl ClientSide {
-    /// With an empty `table`.
+    /// Creates the frontend. `table` must not contain any connections yet.
     pub fn new(
         settings: &Settings,
         ports: Ports,
@@ -79,7 +79,7 @@ impl ClientSide {
             .min(self.ports.deadline_ms().unwrap_or(NEVER))
     }
 
-    /// The poll has returned.
+    /// Notifies the network threads that the loop has returned from its poll.
     pub(super) fn on_woken(&mut self, is_stall: bool, now_ms: i64) {
         if let Some(threads) = &mut self.table.threads {
             threads.on_woken();
@@ -98,12 +98,12 @@ impl ClientSide {
         }
     }
 
-    /// Whether the network threads are still reading the bytes that arrived during a stall.
+    /// Returns whether the network threads are still reading data that arrived during a stall.
     pub(super) fn threads_catch_up(&self, now_ms: i64) -> bool {
         self.table.threads.as_ref().is_some_and(|threads| threads.are_catching_up(now_ms))
     }
 
-    /// How many connections this turn may accept.
+    /// Returns the maximum number of connections to accept in this turn.
     pub(super) fn accepts_max(&self) -> usize {
         if self.table.ready_count() > CLIENTS_PER_TURN_MAX {
             ACCEPTS_WHEN_BUSY_MAX
@@ -112,12 +112,13 @@ impl ClientSide {
         }
     }
 
-    /// Returns the slot of a connection that is admitted and needs no TLS handshake.
+    /// Adds a new connection and returns its slot. Returns `None` if the connection was rejected or
+    /// has to complete a TLS handshake first.
     pub(super) fn admit(&mut self, arrival: Arrival, registry: &Registry, now: Now) -> Option<u32> {
         self.table.admit(arrival, registry, now, CLIENTS)
     }
 
-    /// Continues TLS handshakes, with new certificates if their files have changed.
+    /// Advances the pending TLS handshakes, after reloading the certificates if they have changed.
     pub(super) fn shake_hands(&mut self, now_ms: i64) {
         if let Some(new) = self.certificates.as_mut().and_then(|files| files.look(now_ms)) {
             self.table.show_certificates(new);
@@ -126,7 +127,7 @@ impl ClientSide {
     }
 
     pub(super) fn admits_handshake(&mut self, slot: u32, frame: &[u8], now_ms: i64) -> bool {
-        // xorshift is enough: predicting which handshakes are dropped gains nothing.
+        // Xorshift is sufficient, because an attacker gains nothing by predicting the drops.
         self.chance ^= self.chance << 13;
         self.chance ^= self.chance >> 7;
         self.chance ^= self.chance << 17;
@@ -152,7 +153,8 @@ impl ClientSide {
         self.table.slow_down(slot);
     }
 
-    /// Applies what can change at run time, and adds a line for each difference to `changes`.
+    /// Applies the reloadable client settings, and appends any messages for the operator to
+    /// `changes`.
     pub(super) fn reload(&mut self, new: &Settings, changes: &mut Vec<String>) {
         changes.extend(self.sasl.replace(new.sasl.clone()));
         let limits = self.table.limits_mut();
@@ -165,8 +167,8 @@ impl ClientSide {
         }
     }
 
-    /// New clients are refused at once and can try another server; if the service manager holds the
-    /// socket, they wait for the next start.
+    /// Stops accepting connections, so that new clients can try another server immediately. If the
+    /// service manager owns the listening socket, they wait for the next process instead.
     pub(super) fn on_stopping(&mut self, registry: &Registry) {
         self.ports.leave(registry);
         if let Some(threads) = &mut self.table.threads {

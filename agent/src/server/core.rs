@@ -1,36 +1,36 @@
-//! The core as the loop drives it: its effects, and when it gets a tick.
+//! Drives the core from the event loop by buffering its effects and scheduling its ticks.
 
 use zk_core::{ConnId, Effect, Effects, Event, Now, Recovered, Replica};
 
 use super::AT_ONCE;
 use crate::sys::clock;
 
-/// Turns after a stall in which clients are read before the core gets a tick.
+/// The maximum number of turns spent reading from clients after a stall before ticks resume.
 const STALL_TURNS_MAX: u32 = 256;
-/// Memory of effects that is kept for the next turn.
+/// The largest effect buffer that is kept for reuse.
 const EFFECT_BYTES_KEPT_MAX: usize = 4 << 20;
 
-/// What time has made due.
+/// The timer work that is due in a turn.
 pub enum Due {
     Nothing,
     Tick,
-    /// The first tick, and a snapshot that shortens the next start.
+    /// The first tick, followed by a snapshot that speeds up the next startup.
     Snapshot,
 }
 
-/// The replica, with the effects that the loop has yet to carry out.
+/// The replica and the effects that the event loop has not carried out yet.
 pub struct Core {
     pub(super) replica: Replica,
     pub(super) effects: Effects,
     /// The time of the last step; session deadlines are relative to it.
     stepped: Now,
     wants_snapshot: bool,
-    /// The remaining turns after a stall in which the core gets no tick.
+    /// The number of turns for which ticks remain suspended after a stall.
     stall_turns: u32,
 }
 
 impl Core {
-    /// `wants_snapshot`: whether to take a snapshot with the first tick.
+    /// Wraps `replica`. If `wants_snapshot` is true, a snapshot is requested after the first tick.
     pub fn new(replica: Replica, wants_snapshot: bool) -> Core {
         Core {
             replica,
@@ -59,8 +59,8 @@ impl Core {
         self.stepped.mono_ms
     }
 
-    /// After a stall the clients are read before the next tick, so that no session expires whose
-    /// client has sent something meanwhile.
+    /// Suspends ticks until pending client input has been read. Otherwise a session could expire
+    /// even though its client sent a request during the stall.
     pub(super) fn on_stall(&mut self) {
         self.stall_turns = STALL_TURNS_MAX;
     }
@@ -73,7 +73,10 @@ impl Core {
         self.stall_turns = 0;
     }
 
-    /// Called once a turn. A turn in which the network threads catch up does not count.
+    /// Returns the timer work for this turn. Call this once per turn.
+    ///
+    /// Turns in which the network threads are still catching up do not count toward
+    /// `STALL_TURNS_MAX`.
     pub(super) fn take_due(&mut self, now_ms: i64, threads_catch_up: impl FnOnce() -> bool) -> Due {
         if self.is_after_stall() {
             if !threads_catch_up() {
@@ -89,7 +92,8 @@ impl Core {
         }
     }
 
-    /// Whether the newest effects mean that the client's next request must wait.
+    /// Returns whether an effect after the first `seen` effects pauses or closes `conn`, and
+    /// advances `seen` to the end of the list.
     #[inline]
     pub(super) fn must_stop_reading(&self, conn: ConnId, seen: &mut usize) -> bool {
         let new_effects = &self.effects.list[*seen..];
@@ -100,7 +104,7 @@ impl Core {
         })
     }
 
-    /// Empties the effects' buffer, and frees it after a huge reply.
+    /// Clears the effect buffer, and frees it if a large reply has made it grow too much.
     #[inline]
     pub(super) fn forget_bytes(&mut self) {
         let bytes = &mut self.effects.bytes;
@@ -110,14 +114,14 @@ impl Core {
         }
     }
 
-    /// Frees the memory that many clients have needed.
+    /// Releases unused capacity after many clients have disconnected.
     pub(super) fn shrink(&mut self) {
         self.replica.shrink();
         self.effects.list.shrink_to_fit();
         self.effects.bytes.shrink_to_fit();
     }
 
-    /// Goes on from another state, with the same settings and metrics.
+    /// Replaces the replica's state while keeping its configuration and metrics.
     pub(super) fn replace(&mut self, state: Recovered, now: Now) {
         let measures = std::mem::take(self.replica.measures());
         self.replica = Replica::new(self.replica.config().clone(), state, now);

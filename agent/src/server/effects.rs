@@ -10,8 +10,8 @@ use crate::disk::Disk;
 use crate::log_events::REPAIR_DONE;
 
 impl Server {
-    /// Carries out the core's effects in order. After a disk failure no effect is carried out any
-    /// more, because later ones may depend on the failed one.
+    /// Carries out the core's effects in order. After a disk failure, all further effects are
+    /// discarded because they may depend on the failed operation.
     pub(super) fn carry_out(&mut self) {
         if self.has_failed() {
             self.core.effects.list.clear();
@@ -82,8 +82,9 @@ impl Server {
         self.core.forget_bytes();
     }
 
-    /// The common case of a batch of reads: one send, which needs no copy. When txns wait to be
-    /// handed to the log writer, replies can wait too: the disk is slower.
+    /// Sends replies without copying them if they are the only effect, which is typical for a batch
+    /// of reads. This is skipped while transactions are waiting to be submitted, because the slower
+    /// disk write should start first.
     #[inline]
     fn send_lone_reply(&mut self) {
         let Effects { list, bytes } = &mut self.core.effects;
@@ -108,7 +109,7 @@ fn on_repaired(info: &mut Info, disk: &Disk) {
     if let Some(ensemble) = &mut info.ensemble {
         ensemble.repairs += 1;
     }
-    // An earlier process may have moved the files.
+    // The exact directory is unknown if an earlier process set the files aside.
     let directory = disk.aside.clone().unwrap_or_else(|| disk.dir().data().join("damaged-*"));
     log::warn!("{REPAIR_DONE} folder={}", directory.display());
 }

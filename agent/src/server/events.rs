@@ -1,4 +1,4 @@
-//! Passes to the core what has happened: on the disk, at the other servers, at clients, and in time.
+//! Passes disk, peer, client and timer events to the core.
 
 use zk_core::event::SaslStep;
 use zk_core::refusal::Cause;
@@ -16,15 +16,16 @@ use crate::net::clients::batch::Batch;
 use crate::net::clients::{BATCHES_MAX, REQUESTS_PER_TURN_MAX};
 use crate::net::{Item, PeerEvent};
 
-/// Bytes of effects after which they are carried out within a client's batch.
+/// When the effect buffer exceeds this size, it is drained in the middle of a client's batch.
 const EFFECT_BYTES_MAX: usize = 256 << 10;
-/// Bytes of requests whose znodes are prefetched together. Many more would push the first out of the cache.
+/// The total size of the requests whose znodes are prefetched together. With a much larger size,
+/// the first znodes would be evicted from the CPU cache before they are used.
 const PREFETCH_BYTES: usize = 2 << 10;
-/// How often in a turn the core may refill a drained connection.
+/// The maximum number of times per turn that the core may refill a drained peer connection.
 const REFILLS_PER_TURN: usize = 8;
 
 impl Server {
-    /// Handles all reports, until the disk fails.
+    /// Handles all pending disk reports, stopping early if the disk has failed.
     pub(super) fn take_disk_reports(&mut self) {
         while !self.has_failed()
             && let Some(report) = self.disk.next_report()
@@ -69,7 +70,7 @@ impl Server {
         }
     }
 
-    /// Reads from the other servers, each up to its share of the turn.
+    /// Reads from each peer, up to its per-turn limit.
     #[inline]
     pub(super) fn serve_peers(&mut self) {
         let Some(peers) = &mut self.peers else { return };
@@ -151,7 +152,7 @@ impl Server {
         self.clients.table.expire(now.mono_ms);
     }
 
-    /// Reports the clients whose TLS handshake is complete.
+    /// Notifies the core of the clients that have completed their TLS handshake.
     pub(super) fn open_clients(&mut self) {
         self.clients.shake_hands(self.now.mono_ms);
         while let Some(opened) = self.clients.table.next_opened() {
@@ -164,7 +165,7 @@ impl Server {
     pub(super) fn serve_clients(&mut self) {
         let mut ready = self.clients.table.ready_count();
         let mut batches = std::mem::take(&mut self.clients.batches);
-        // After a stall only a limited number of turns is left to read all clients.
+        // After a stall, all clients must be read within a limited number of turns.
         let mut budget = if self.core.is_after_stall() {
             usize::MAX
         } else {
@@ -192,7 +193,7 @@ impl Server {
         self.clients.batches = batches;
     }
 
-    /// Handles a client's requests, up to its share of the turn.
+    /// Handles a client's requests, up to its per-turn limit.
     fn serve_client(&mut self, slot: u32, mut batch: Batch) {
         let conn = ConnId(slot);
         let length_max = self.clients.table.limits().request_bytes_max;
@@ -263,10 +264,10 @@ impl Server {
         self.clients.table.finish(slot, batch);
     }
 
-    /// Reports closed connections to the core; only then are their slots free.
+    /// Reports closed connections to the core, and then frees their slots.
     pub(super) fn release_closed_clients(&mut self) {
         while let Some((slot, lost)) = self.clients.table.pop_gone() {
-            // If the session expires, only this line says whose it was.
+            // If the session expires later, only this message links it to a client address.
             let status = self.core.replica.conn_status(ConnId(slot));
             if let Some(peer) = lost
                 && let Some(ConnStatus { session, timeout_ms, .. }) = status
@@ -289,7 +290,7 @@ impl Server {
         }
     }
 
-    /// Passes on the results of clients' SASL tokens.
+    /// Passes the results of SASL token verification to the core.
     #[inline]
     pub(super) fn authenticate_clients(&mut self) {
         while let Some((slot, step)) = self.clients.sasl.next_verified() {

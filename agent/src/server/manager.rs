@@ -1,5 +1,5 @@
-//! The loop's side of the service manager: signals, readiness, the line of `systemctl status`, and
-//! whether the server stops.
+//! Tracks the service lifecycle, including signals, readiness, shutdown and the status line that
+//! `systemctl status` shows.
 
 use std::io;
 use std::os::fd::AsRawFd;
@@ -19,7 +19,7 @@ use crate::service::memory::tree_warning;
 use crate::service::systemd::Systemd;
 use crate::sys::signal::{Request, Signals};
 
-/// The server's life as a service.
+/// The server's lifecycle state and its interface to the service manager.
 pub struct Manager {
     pub(super) systemd: Systemd,
     pub(super) audit: AuditLog,
@@ -30,7 +30,7 @@ pub struct Manager {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Serving,
-    /// The signal to stop has come. The server serves until this time at most.
+    /// A stop signal has arrived, but the server keeps serving until this time at the latest.
     StopsAt(i64),
     Stopping {
         since_ms: i64,
@@ -39,7 +39,7 @@ enum Phase {
 }
 
 impl Manager {
-    /// The `signals` are blocked since before the first thread.
+    /// Creates the lifecycle state. `signals` must have been opened before any thread was spawned.
     pub fn new(systemd: Systemd, audit: AuditLog, signals: Signals) -> Manager {
         Manager { systemd, audit, signals, phase: Phase::Serving }
     }
@@ -56,7 +56,7 @@ impl Manager {
         self.signals.next_request()
     }
 
-    /// Whether the last reading of the signals has to be repeated.
+    /// Returns whether the last attempt to read signals failed and must be retried.
     pub(super) fn signals_failed(&self) -> bool {
         self.signals.failed()
     }
@@ -70,7 +70,7 @@ impl Manager {
         self.phase = Phase::StopsAt(until_ms);
     }
 
-    /// The latest time of a stop that was put off.
+    /// Returns the deadline of a postponed shutdown.
     pub(super) fn stop_at_ms(&self) -> Option<i64> {
         if let Phase::StopsAt(at_ms) = self.phase { Some(at_ms) } else { None }
     }
@@ -89,30 +89,31 @@ impl Manager {
         self.stopping_ms().is_some()
     }
 
-    /// Whether the server stops, and leaves its connections to the next process.
+    /// Returns whether the server is stopping and will hand its connections to the next process.
     pub(super) fn hands_over(&self) -> bool {
         matches!(self.phase, Phase::Stopping { hands_over: true, .. })
     }
 
-    /// Since when the server stops.
+    /// Returns the time when shutdown began.
     pub(super) fn stopping_ms(&self) -> Option<i64> {
         if let Phase::Stopping { since_ms, .. } = self.phase { Some(since_ms) } else { None }
     }
 
-    /// From here on the next SIGTERM ends the process, however long the disk takes.
+    /// Unblocks the signals, so that another SIGTERM kills the process even if the disk hangs.
     pub(super) fn release_signals(self) -> Systemd {
         self.signals.release();
         self.systemd
     }
 }
 
-/// Has the service manager keep the sockets that this server listens on and that no socket unit holds:
-/// these and no others. Without a service manager it does nothing.
+/// Stores the current listening sockets with the service manager, replacing those stored earlier.
+///
+/// Sockets that belong to a socket unit are skipped. Does nothing without a service manager.
 pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
     let keep = |name: &str, fds: &[_]| {
         let name = format!("{KEPT}{name}");
         systemd.forget(&name);
-        // Without them the next start opens the ports again.
+        // If this fails, the next process binds the ports again.
         let _ = systemd.keep(&name, fds);
     };
     keep(socket_activation::CLIENT, &ports.own_fds());
@@ -123,8 +124,9 @@ pub fn keep_sockets(systemd: &Systemd, ports: &Ports, peers: Option<&Peers>) {
     }
 }
 
-/// The line of `systemctl status`, and whether the server lacks a quorum. `scarce`: the share of
-/// the memory limit that is used, if it is high.
+/// Returns the line for `systemctl status`, and whether the server lacks a quorum.
+///
+/// `memory_percent` is the percentage of the memory limit in use, if memory is running low.
 pub(super) fn status_line(view: &View<'_>, memory_percent: Option<u64>) -> (String, bool) {
     let View { core, clients, info, peers, now, .. } = view;
     let status = core.status();

@@ -1,9 +1,9 @@
-//! What the loop does when the ensemble is reconfigured: files, and this server's own ports.
+//! Applies a reconfig to this server's configuration files and ports.
 //!
-//! A port that cannot be bound, or a file that cannot be written, is tried again every second;
-//! meanwhile the server runs without it. While a proposed configuration waits for free space, no
-//! later txn is logged. Host names are looked up on a thread, because the system's resolver may
-//! block for many seconds.
+//! If a port cannot be bound or a file cannot be written, the server keeps running and retries
+//! every second. No later transaction is logged while a proposed membership is waiting for disk
+//! space. Host names are resolved on a worker thread, because the system resolver can block for
+//! many seconds.
 
 use std::net::SocketAddr;
 
@@ -17,34 +17,34 @@ use crate::net::resolver::{self, Resolver};
 use crate::net::{Listener, Peers};
 use crate::server::LISTENER;
 
-/// Time between two attempts to listen for clients, or to write a file, in ms.
+/// The interval between attempts to bind the client port or write a file.
 const RETRY_INTERVAL_MS: i64 = 1000;
 
-/// This server's files and client port in an ensemble that can be reconfigured.
+/// Keeps this server's configuration files and client port consistent with the membership.
 #[derive(Debug)]
 pub struct Membership {
     me: i64,
-    /// `None` without a settings file, or without `reconfigEnabled`.
+    /// `None` if there is no configuration file or `reconfigEnabled` is off.
     files: Option<DynamicFiles>,
-    /// Without `reconfigEnabled` the ports are those of the settings at the start.
+    /// Whether a membership change can move this server's ports. This requires `reconfigEnabled`.
     pub moves_ports: bool,
     backlog: Option<i32>,
-    /// The client address that is still to be bound, and when to try.
+    /// The client address that has not been bound yet, and the time of the next attempt.
     client: Option<(SocketAddr, i64)>,
-    /// Looks up that address; the key is the version of the configuration.
+    /// The resolver for the client address. Lookups are keyed by membership version.
     resolver: Resolver<i64>,
-    /// The newest version whose address was requested.
+    /// The latest membership version for which a client address was requested.
     asked: i64,
-    /// A proposed configuration that found no free space on the disk.
+    /// A proposed membership that could not be saved because the disk is full.
     unproposed: Option<Members>,
-    /// The configuration in force, if it could not be saved.
+    /// The active membership, if it could not be saved.
     unwritten: Option<Members>,
-    /// When writing these is tried again.
+    /// The time of the next attempt to save either membership.
     write_at_ms: i64,
 }
 
 impl Membership {
-    /// For the server with the id `me`.
+    /// Creates the updater for the server whose ID is `me`.
     pub fn new(
         me: i64,
         files: Option<DynamicFiles>,
@@ -65,11 +65,12 @@ impl Membership {
         }
     }
 
-    /// Saves a proposed configuration. False when the disk is full: no later txn may be logged
-    /// until [`Membership::write_again`] returns true.
+    /// Saves a proposed membership. Returns false if the disk is full, in which case no later
+    /// transaction may be logged until [`Self::write_again`] returns true.
     ///
     /// # Errors
-    /// Any other write error. The server must stop: after a restart it would not know the voters.
+    /// Fails on any other write error. The server must then stop, because it would not know the
+    /// voters after a restart.
     pub fn propose(&mut self, members: &Members, now_ms: i64) -> Result<bool, String> {
         let Some(files) = &mut self.files else { return Ok(true) };
         let waited = self.unproposed.take().is_some();
@@ -97,16 +98,16 @@ impl Membership {
         }
     }
 
-    /// Retries failed writes when that is due. True when a waiting proposed configuration is now on
-    /// disk.
+    /// Retries failed writes if a retry is due. Returns true if this saved a proposed membership.
     ///
     /// # Errors
-    /// As [`Membership::propose`].
+    /// Fails under the same conditions as [`Self::propose`].
     pub fn write_again(&mut self, now_ms: i64) -> Result<bool, String> {
         if now_ms < self.write_at_ms {
             return Ok(false);
         }
-        // The configuration in force first: it removes the pending file unless that is newer.
+        // Save the active membership first, because doing so removes the proposal's file unless the
+        // proposal is newer.
         if let Some(members) = self.unwritten.take() {
             self.write(&members, now_ms, true);
         }
@@ -116,14 +117,14 @@ impl Membership {
         }
     }
 
-    /// The last attempt to save the configuration in force, before the server ends.
+    /// Makes a final attempt to save the active membership before the server exits.
     pub fn close(&mut self) {
         if let Some(members) = self.unwritten.take() {
             self.write(&members, 0, true);
         }
     }
 
-    /// Saves the configuration in force. `again`: an earlier failure has been logged.
+    /// Saves the active membership. A failure is logged only if this is not a retry.
     fn write(&mut self, members: &Members, now_ms: i64, is_retry: bool) {
         let Some(files) = &mut self.files else { return };
         let version = members.version;
@@ -143,7 +144,8 @@ impl Membership {
         }
     }
 
-    /// Saves the configuration in force, and starts to move this server's ports.
+    /// Applies a new active membership and starts moving this server's ports. The membership is
+    /// also saved if `should_save` is true.
     pub fn activate(
         &mut self,
         members: &Members,
@@ -153,7 +155,7 @@ impl Membership {
     ) {
         if should_save {
             self.unwritten = None;
-            // Another attempt is due at once.
+            // Passing time 0 makes the first retry due immediately.
             self.write(members, 0, false);
         }
         if let Some(info) = &mut info.ensemble {
@@ -177,7 +179,7 @@ impl Membership {
         }
     }
 
-    /// Takes the results of lookups, except those for an outdated configuration.
+    /// Collects finished lookups, ignoring those for an outdated membership.
     fn take_found(&mut self) {
         while let Some((version, addresses)) = self.resolver.next_found() {
             if version != self.asked {
@@ -192,7 +194,7 @@ impl Membership {
         }
     }
 
-    /// When listening or writing is tried again, if it is.
+    /// Returns the time of the next attempt to bind the client port or write a file, if any.
     pub fn deadline_ms(&self) -> Option<i64> {
         let has_unsaved = self.unproposed.is_some() || self.unwritten.is_some();
         let write_ms = has_unsaved.then_some(self.write_at_ms);
@@ -200,7 +202,8 @@ impl Membership {
         [bind_ms, write_ms].into_iter().flatten().min()
     }
 
-    /// Moves the client port to the address in this server's line. True when the listener has changed.
+    /// Moves the client port to the address in this server's membership entry. Returns whether the
+    /// listener has changed.
     pub fn listen(
         &mut self,
         now_ms: i64,
@@ -212,7 +215,7 @@ impl Membership {
         let Some((target, _)) = self.client.filter(|(_, due_ms)| *due_ms <= now_ms) else {
             return false;
         };
-        // 0.0.0.0 and [::] count as the same address.
+        // Treat 0.0.0.0 and [::] as the same address.
         let target = if target.ip().is_unspecified() {
             SocketAddr::new(std::net::Ipv6Addr::UNSPECIFIED.into(), target.port())
         } else {
@@ -266,8 +269,8 @@ mod tests {
         Membership::new(1, Some(files), None, Resolver::new(&wake))
     }
 
-    /// Lets every write of a file find no free space: its temporary file is a link to `/dev/full`,
-    /// which answers ENOSPC.
+    /// Runs `test` while writes to the file `name` fail with ENOSPC. This works by linking its
+    /// temporary file to `/dev/full`.
     fn with_full_disk(dir: &Path, name: &str, test: impl FnOnce()) {
         let temporary = dir.join(format!("tmp-{name}"));
         std::os::unix::fs::symlink("/dev/full", &temporary).unwrap();

@@ -1,12 +1,13 @@
-//! The event loop: each turn polls, passes every event to the core, and carries out the core's
-//! effects in order.
+//! Runs the event loop. Each turn polls for I/O, passes the events to the core, and carries out the
+//! core's effects in order.
 //!
-//! The only place where disk, sockets and core meet. It decides the order and the amount of work in
-//! a turn; it decides nothing about the protocol.
+//! This is the only module that connects the disk, the sockets and the core. It decides the order
+//! and amount of work in a turn, but makes no protocol decisions.
 //!
-//! Each part owns its state, and knows neither the loop nor when it runs. Its `deadline_ms` is the
-//! time at which it has work, or [`AT_ONCE`]. [`Server`] connects the parts: `events` feeds the core,
-//! `effects` hands out its results, and `operations` serves signals and operators.
+//! Each component owns its state and is independent of the loop. Its `deadline_ms` method returns
+//! the time when it next has work, or [`AT_ONCE`]. [`Server`] connects the components: `events`
+//! feeds the core, `effects` dispatches the core's output, and `operations` handles signals and
+//! admin requests.
 
 mod core;
 mod sasl;
@@ -49,39 +50,38 @@ pub const DISK: Token = Token(2);
 const SECURE: Token = Token(3);
 const CLIENTS: usize = 4;
 
-/// The deadline of a part that has work now.
+/// The deadline of a component that has work to do immediately.
 const AT_ONCE: i64 = i64::MIN;
-/// The deadline of a part that waits for nothing.
+/// The deadline of a component that has no scheduled work.
 const NEVER: i64 = i64::MAX;
-/// The longest timeout of the poll, in ms.
 const POLL_MS_MAX: i64 = 1000;
-/// A turn that begins this much later than planned counts as a stall of this process, in ms.
+/// The process is considered to have stalled if a turn begins this much later than planned.
 const STALL_MS: i64 = 500;
-/// How long a stopping server waits for pending writes and replies, in ms.
+/// How long shutdown waits for pending writes and replies.
 const STOP_MS: i64 = 4000;
-/// How long it waits for the commits of other servers' writes, if it hands its clients over.
+/// How long a handover waits for other servers' writes to commit.
 const SETTLE_MS: i64 = 1000;
-/// How long it then waits for clients to take their replies. The next process sends the rest.
+/// How long a handover waits for clients to read their replies. The next process sends the rest.
 const FLUSH_MS: i64 = 250;
-/// Up to this many clients are flushed before the other servers.
+/// Clients are flushed before peers if at most this many clients have pending output.
 const REPLIES_FIRST_MAX: usize = 4;
-/// Bytes handed to the log and not yet on disk above which clients are not read.
+/// The server stops reading from clients while this many bytes are waiting to be logged.
 const LOG_QUEUED_BYTES_MAX: usize = 64 << 20;
-/// Other servers are not read while the log lags by this many times the limit for clients. So the
-/// ensemble continues while clients wait.
+/// The server stops reading from peers when the log backlog reaches this multiple of the limit for
+/// clients. The higher limit lets replication continue while clients wait.
 const PEERS_QUEUED_FACTOR: usize = 4;
 
-/// Why the loop ended.
+/// The reason why the event loop exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
     /// A signal stopped the server.
     Stopped,
-    /// A second signal stopped it without waiting.
+    /// A second signal stopped the server without waiting for a clean shutdown.
     StoppedAtOnce,
     DiskFailed(String),
 }
 
-/// The running server.
+/// The event loop and all the components of a running server.
 pub struct Server {
     poll: Poll,
     core: Core,
@@ -94,13 +94,13 @@ pub struct Server {
     reloader: Reloader,
     operators: Operators,
     now: Now,
-    /// Txns were appended in this turn.
+    /// Whether any transaction was appended to the log in this turn.
     appended: bool,
     end: Option<End>,
 }
 
 impl Server {
-    /// Registers the parts with the poll that the disk's waker was made with.
+    /// Registers the components with `poll`, which must be the poll that the disk's waker uses.
     pub fn new(
         poll: Poll,
         (core, disk, memory): (Core, Disk, memory::Watch),
@@ -159,7 +159,7 @@ impl Server {
 
         self.disk.submit();
         self.appended = false;
-        // A few replies go before the packets for other servers, which saves latency. Many would
+        // Sending a few replies before the peer packets reduces latency, but sending many would
         // delay proposals.
         if self.clients.table.dirty_count() <= REPLIES_FIRST_MAX {
             self.clients.table.flush_dirty();
@@ -175,19 +175,19 @@ impl Server {
         Ok(())
     }
 
-    /// For tests: the poll's registry, and the disk.
+    /// Gives tests access to the poll registry and the disk.
     pub fn registry_and_disk(&mut self) -> (&Registry, &mut Disk) {
         (self.poll.registry(), &mut self.disk)
     }
 
-    /// Closes the ports for HTTP, the network threads and the log, in this order.
+    /// Shuts down the HTTP ports, the network threads and the transaction log, in that order.
     pub fn close(self) {
         let systemd = self.manager.release_signals();
         drop(self.operators);
         drop(self.clients.table.threads);
         systemd.closing();
         drop(self.disk);
-        // Freeing a million znodes one by one would only delay the end.
+        // Freeing millions of znodes one by one would only delay the exit.
         std::mem::forget(self.core);
     }
 
@@ -196,7 +196,7 @@ impl Server {
         let wait_ms = if timeout_ms > 0 && self.may_sleep() { timeout_ms } else { 0 };
         let due_ms = self.now.mono_ms + wait_ms;
         let polled = self.poll.poll(events, Some(Duration::from_millis(wait_ms as u64)));
-        // For example after SIGSTOP; no socket has been polled yet.
+        // An interrupted poll, for example after SIGSTOP, says nothing about the sockets.
         let interrupted =
             polled.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted);
         if interrupted {
@@ -236,7 +236,7 @@ impl Server {
         Ok(())
     }
 
-    /// The timeout of the next poll, in ms.
+    /// Returns the timeout for the next poll.
     fn wait_ms(&self) -> i64 {
         let now_ms = self.now.mono_ms;
         let clients_ms = self.clients.deadline_ms(now_ms, self.may_serve());
@@ -257,10 +257,11 @@ impl Server {
         due_ms.clamp(now_ms, now_ms + POLL_MS_MAX) - now_ms
     }
 
-    /// Whether the network threads let the loop sleep. From here on they wake it.
+    /// Returns whether the loop can sleep without missing work from the network threads. After this
+    /// call, the threads wake the loop when they have more work.
     fn may_sleep(&self) -> bool {
         let Some(threads) = &self.clients.table.threads else { return true };
-        // A stopping server ends as soon as the threads have sent the last reply.
+        // A stopping server should exit as soon as the threads have sent the last reply.
         threads.may_sleep(self.may_serve()) && !(self.manager.is_stopping() && self.is_finished())
     }
 
@@ -272,8 +273,10 @@ impl Server {
             && !self.peers.as_ref().is_some_and(|peers| peers.links.has_work(now_ms, paused))
     }
 
-    /// While the log or the leader is far behind, no client is served: its requests would only wait.
-    /// The same applies while there is no memory for more replies.
+    /// Returns whether client requests should be read.
+    ///
+    /// Reading pauses while the log or the leader has a large backlog, because new requests would
+    /// only queue up. It also pauses during shutdown and when there is no memory for more replies.
     fn may_serve(&self) -> bool {
         let bytes_max = self.memory.queue_bytes();
         self.disk.queued_bytes() < self.log_queued_bytes_max()
@@ -299,8 +302,10 @@ impl Server {
         self.carry_out();
     }
 
-    /// Whether everything appended is durable, every reply is sent, and the followers can elect
-    /// another leader; or whether the time for that is over.
+    /// Returns whether a stopping server can exit.
+    ///
+    /// It can exit once the log is durable, all replies are sent and the followers can elect a new
+    /// leader, or when the shutdown timeout expires.
     fn is_finished(&self) -> bool {
         let elapsed_ms =
             self.manager.stopping_ms().map_or(0, |since_ms| self.now.mono_ms - since_ms);
@@ -312,11 +317,11 @@ impl Server {
             || elapsed_ms >= STOP_MS
     }
 
-    /// Ends a stopping server when it is finished, or its time is over.
+    /// Completes a shutdown once the pending work has finished or timed out.
     fn end_if_stopped(&mut self) {
         let Some(stopping_ms) = self.manager.stopping_ms() else { return };
         if self.disk.queued_bytes() == 0 {
-            // The last report may have arrived after this turn's reports were taken.
+            // The final disk report may have arrived since the beginning of this turn.
             self.take_disk_reports();
             self.clients.table.flush_dirty();
         }

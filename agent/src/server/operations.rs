@@ -1,5 +1,4 @@
-//! What the loop does for the service manager and for operators: signals, reloads, status, the bounds
-//! of memory, and the orders of the admin port.
+//! Handles signals, reloads, status updates, memory limits and admin requests in the event loop.
 
 use zk_core::{ConnId, Event, Recovered};
 
@@ -14,12 +13,12 @@ use crate::settings::{PortKind, Settings, Word};
 use crate::sys::signal::Request;
 use crate::sys::{clock, heap};
 
-/// The longest time that preparing the next start delays a stop, in ms. The limit is low because
-/// `safe-to-stop` on other hosts still counts this server as running.
+/// The maximum time for which shutdown is postponed to prepare the next startup. The limit is low
+/// because `safe-to-stop` on other hosts still counts this server as running.
 const PREPARE_MS: i64 = 2000;
 
 impl Server {
-    /// Notifies the service manager that clients are served.
+    /// Notifies the service manager that the server is ready.
     pub fn announce(&mut self) {
         self.on_list_read();
         self.keep_sockets();
@@ -27,7 +26,7 @@ impl Server {
         self.notify_status();
     }
 
-    /// What operators may see of the server between two turns.
+    /// Returns a view of the server's state for admin requests and status reports.
     pub fn view(&mut self) -> View<'_> {
         View {
             stepped_ms: self.core.stepped_ms(),
@@ -61,7 +60,7 @@ impl Server {
         }
     }
 
-    /// Stops a server that has prepared the next start.
+    /// Begins a postponed shutdown once the preparation for the next startup finishes or times out.
     pub(super) fn stop_if_due(&mut self) {
         if let Some(at_ms) = self.manager.stop_at_ms()
             && (at_ms <= self.now.mono_ms || !self.is_preparing())
@@ -91,7 +90,7 @@ impl Server {
         }
     }
 
-    /// Applies the settings that can change at run time. Returns a line for each difference.
+    /// Applies the reloadable settings, and returns a description of each change.
     fn apply(&mut self, new: Settings) -> Vec<String> {
         let mut changes = self.reloader.adopt(&new);
         if let Some(ensemble) = &new.core.ensemble {
@@ -125,7 +124,8 @@ impl Server {
         }
     }
 
-    /// Ends a turn: pings the watchdog and updates the status line, when these are due.
+    /// Performs the periodic work at the end of a turn: checking memory, pinging the watchdog and
+    /// updating the status line.
     pub(super) fn notify_manager(&mut self) {
         let now_ms = self.now.mono_ms;
         if self.peers.as_mut().is_some_and(|peers| peers.take_moved()) {
@@ -153,14 +153,14 @@ impl Server {
         keep_sockets(&self.manager.systemd, &self.clients.ports, links);
     }
 
-    /// Reads the memory limit, and applies the bounds that can change while the server runs.
+    /// Rereads the memory limit, and updates the limits that are derived from it.
     fn fit_memory(&mut self) {
         let bounds = self.memory.read();
         let config = self.core.replica.config();
         self.clients.table.bound(bounds.output_bytes, bounds.input_bytes);
         self.clients.table.bound_sockets(self.memory.socket_bounds());
         if let Some(peers) = &mut self.peers {
-            // A learner is sent the txns in memory at once, and the pending ones after them.
+            // A learner receives all cached transactions at once, followed by the pending ones.
             peers.links.bound(2 * (config.history_pinned_bytes_max + config.request_bytes_max));
         }
         let bytes_max = self.memory.tree_bytes();
@@ -189,7 +189,7 @@ impl Server {
         self.clients.table.close(slot, self.now.mono_ms);
     }
 
-    /// Answers one query of the admin port, if one is waiting.
+    /// Answers one pending query from the admin port, if there is one.
     #[inline]
     pub(super) fn answer_query(&mut self) {
         if self.end.is_some() {
@@ -207,7 +207,7 @@ impl Server {
             Some(Order::Snapshot) => self.step(Event::SnapshotWanted),
             Some(Order::Leader(number, order)) => {
                 self.step(Event::Order { number, order: &order });
-                // The turn has passed these steps.
+                // The disk and the peers were already flushed in this turn, so flush them again.
                 self.disk.submit();
                 self.flush_peers();
             }
@@ -237,7 +237,7 @@ impl Server {
         }
     }
 
-    /// Disconnects all clients of a standalone server, and goes on from another state.
+    /// Disconnects all clients of a standalone server and replaces its data with `state`.
     fn restore(&mut self, state: Recovered) {
         self.open_clients();
         for slot in 0..self.clients.table.slots() {

@@ -1,4 +1,4 @@
-//! What the loop keeps for operators: its measurements, the four-letter words and the admin port.
+//! Connects the event loop to the metrics, the four-letter words and the admin port.
 
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::Reader;
@@ -17,17 +17,17 @@ use crate::net::Clients;
 use crate::settings::{Settings, Whitelist, Word};
 use crate::sys::clock;
 
-/// What operators ask for, and where they ask.
+/// The monitoring state and the interfaces through which operators query it.
 pub struct Operators {
     pub(super) info: Info,
     pub(super) meters: Meters,
     pub(super) whitelist: Whitelist,
-    /// `None` if nothing listens for HTTP.
+    /// `None` if no HTTP endpoint is enabled.
     port: Option<Listening>,
 }
 
 impl Operators {
-    /// `whitelist`: the four-letter words that are answered.
+    /// Creates the frontend. Only the four-letter words in `whitelist` are enabled.
     pub fn new(
         info: Info,
         meters: Meters,
@@ -50,7 +50,8 @@ impl Operators {
         self.port.as_mut()?.queue.next(now_ms)
     }
 
-    /// Applies what can change at run time, and adds a line for each difference to `changes`.
+    /// Applies the reloadable admin settings, and appends any messages for the operator to
+    /// `changes`.
     pub(super) fn reload(&mut self, new: &Settings, changes: &mut Vec<String>) {
         self.whitelist = new.whitelist;
         if let Some(port) = &self.port {
@@ -58,7 +59,8 @@ impl Operators {
         }
     }
 
-    /// Takes a request as a sample if one is due, and keeps it if the turn has made it slow.
+    /// Samples a request if a sample is due, and records it as a slow read if this turn has
+    /// exceeded the slow request threshold.
     #[cold]
     pub(super) fn observe(
         &mut self,
@@ -86,7 +88,7 @@ impl Operators {
     }
 }
 
-/// The answer to a four-letter word.
+/// Returns the response to a four-letter word.
 pub(super) fn answer_word(
     view: &mut View<'_>,
     whitelist: &Whitelist,

@@ -1,4 +1,4 @@
-//! The loop's side of the other servers: the connections to them, and the list that names them.
+//! Manages the peer connections and the membership for the event loop.
 
 use mio::Registry;
 use zk_core::{Effect, Now, Replica};
@@ -11,21 +11,21 @@ use crate::net::certificates::InUse;
 use crate::net::{Peers, Ports};
 use crate::settings::{PeerSettings, PortKind};
 
-/// What a member of an ensemble has, and a standalone server lacks.
+/// The components that only an ensemble member needs.
 pub struct PeerSide {
     pub(super) links: Box<Peers>,
     members: Membership,
-    /// The client port has moved.
+    /// Whether the client port has moved since this flag was last read.
     has_moved: bool,
 }
 
 impl PeerSide {
-    /// With `links` that listen already.
+    /// Creates the frontend. `links` must already be listening.
     pub fn new(links: Box<Peers>, members: Membership) -> PeerSide {
         PeerSide { links, members, has_moved: false }
     }
 
-    /// `held`: the other servers are not read.
+    /// Returns the time when there is work to do. `paused` means that peers are not being read.
     pub(super) fn deadline_ms(&self, now_ms: i64, paused: bool) -> i64 {
         if self.links.has_work(now_ms, paused) {
             AT_ONCE
@@ -34,10 +34,10 @@ impl PeerSide {
         }
     }
 
-    /// Tries again to write the files of the configuration, if there is need.
+    /// Prepares the links for a new turn, and retries any failed writes of membership files.
     ///
     /// # Errors
-    /// As [`Membership::propose`].
+    /// Fails if a proposed membership cannot be saved for a reason other than a full disk.
     pub(super) fn begin_turn(&mut self, disk: &mut Disk, now_ms: i64) -> Result<(), String> {
         self.links.begin_turn(now_ms);
         if self.members.write_again(now_ms)? {
@@ -46,10 +46,10 @@ impl PeerSide {
         Ok(())
     }
 
-    /// Carries out an effect that only a member has.
+    /// Carries out an effect that concerns peers or the membership.
     ///
     /// # Errors
-    /// As [`Membership::propose`].
+    /// Fails if a proposed membership cannot be saved for a reason other than a full disk.
     #[inline]
     pub(super) fn carry_out(
         &mut self,
@@ -67,7 +67,7 @@ impl PeerSide {
             Effect::ClosePeer { peer } => self.links.close(peer, now_ms),
             Effect::MembersProposed { members } => {
                 self.links.know_members(&members, false);
-                // On a full disk the log waits for the configuration.
+                // If the disk is full, pause the log until the membership has been saved.
                 disk.hold(!self.members.propose(&members, now_ms)?);
             }
             Effect::MembersInForce { members, kept } => {
@@ -78,7 +78,7 @@ impl PeerSide {
         Ok(())
     }
 
-    /// The core has been given the list of the settings. Goes by the list that it has put into force.
+    /// Adopts the membership that the core has activated after it read the configured servers.
     pub(super) fn on_list_read(&mut self, core: &Replica, info: &mut Info, now: Now) {
         let Some((overview, info)) = core.overview().zip(info.ensemble.as_mut()) else { return };
         info.set_members(&overview.members);
@@ -91,7 +91,7 @@ impl PeerSide {
         }
     }
 
-    /// Moves the plain client port to the address in this server's line.
+    /// Moves the plaintext client port to the address in this server's membership entry.
     pub(super) fn move_client_port(
         &mut self,
         ports: &mut Ports,
@@ -104,12 +104,13 @@ impl PeerSide {
         }
     }
 
-    /// Whether one of this server's ports has moved since the last call.
+    /// Returns whether any of this server's ports has moved since the last call.
     pub(super) fn take_moved(&mut self) -> bool {
         std::mem::take(&mut self.has_moved) | self.links.take_moved()
     }
 
-    /// Takes new logins and certificates, and adds a line for each difference to `changes`.
+    /// Applies new credentials and certificates, and appends any messages for the operator to
+    /// `changes`.
     pub(super) fn reload(&mut self, new: Option<PeerSettings>, changes: &mut Vec<String>) {
         let (sasl, tls) = new.map_or((None, None), |new| (new.sasl, new.tls));
         changes.extend(self.links.take_logins(sasl));
@@ -122,8 +123,8 @@ impl PeerSide {
         self.members.close();
     }
 
-    /// The core knows a connection only by its number. Adds the address to a line whose first field
-    /// is `peer`.
+    /// Adds the peer's address to a log line whose first field is `peer`. The core cannot do this,
+    /// because it knows connections only by number.
     pub(super) fn with_address(&self, line: String) -> String {
         if let [module, event, field, rest] = line.splitn(4, ' ').collect::<Vec<_>>()[..]
             && let Some(address) =

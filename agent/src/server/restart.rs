@@ -1,4 +1,4 @@
-//! Hands the clients to the next process at a stop, and adopts those of the last one at a start.
+//! Hands client connections to the next process at shutdown, and adopts them at startup.
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
@@ -12,15 +12,16 @@ use crate::log_events::{HANDED_OVER, NOT_HANDED_OVER, SNAPSHOT_BEFORE_STOP};
 use crate::settings::PortKind;
 
 impl Server {
-    /// Whether a stop that begins now would leave connections to the service manager.
+    /// Returns whether stopping now would hand any connections over to the service manager.
     pub(super) fn can_hand_over(&self) -> bool {
         self.manager.systemd.may_keep()
             && self.core.replica.can_hand_over(self.now)
             && self.clients.table.has_plain_clients()
     }
 
-    /// Held clients wait while the next process reads the disk and replays the log, but not while this one
-    /// prepares for that.
+    /// Speeds up the next startup by preloading the data files and, if the log is long, taking a
+    /// snapshot. Clients are still served during this work, whereas they have to wait during
+    /// startup.
     pub(super) fn prepare_next_start(&mut self) {
         if self.core.replica.has_long_log() {
             self.step(Event::SnapshotWanted);
@@ -35,7 +36,8 @@ impl Server {
         self.disk.is_preloading() || self.core.replica.writes_snapshot()
     }
 
-    /// After [`Event::HandingOver`]. Connections that cannot be kept are closed.
+    /// Stores the client connections for the next process, and closes those that cannot be kept.
+    /// Call this after [`Event::HandingOver`].
     pub(super) fn hand_over(&mut self, stopped_ms: i64) {
         self.clients.table.end_threads();
         let slots: Vec<u32> = self.clients.table.iter().map(|(slot, _)| slot).collect();
@@ -100,7 +102,8 @@ impl Server {
         Ok((KeptConn { due_ms, peer, accepted_wall_ms, received, input, output, core }, socket))
     }
 
-    /// Before the first turn. The limits of connections hold as for new ones.
+    /// Adopts the previous process's connections, subject to the usual connection limits. Call this
+    /// before the first turn.
     pub fn adopt(&mut self, (head, kept): Adopted) {
         let count = kept.len();
         let mut states = Vec::new();

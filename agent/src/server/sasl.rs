@@ -1,8 +1,9 @@
-//! Checks the SASL tokens of clients; the core decides what follows.
+//! Verifies clients' SASL tokens. The core decides how to act on the results.
 //!
-//! A DIGEST-MD5 token is checked in the turn in which it arrives. Kerberos reads files, so helper
-//! threads check its tokens, one at a time for a connection: the core pauses the connection until
-//! it has the answer. A connection has an entry here from its first token to its end.
+//! A DIGEST-MD5 token is verified in the turn in which it arrives. Kerberos reads files, so its
+//! tokens are verified on worker threads. Each connection has at most one token in progress,
+//! because the core pauses it until the result arrives. A connection is tracked from its first
+//! token until it closes.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -18,26 +19,26 @@ use crate::settings::sasl::Verifier;
 use crate::sys::file::random_bytes;
 use crate::worker::{Pool, Wake};
 
-/// Helper threads for Kerberos.
+/// The number of worker threads for Kerberos.
 const THREADS: usize = 2;
-/// Longest token in bytes. Windows makes no larger tickets.
+/// The maximum token size, which is large enough for any ticket that Windows issues.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
-/// Bytes of all tokens that wait for a helper. A client whose token would exceed it is refused.
+/// The maximum total size of the tokens queued for the workers. Further clients are rejected.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// The authentication of all clients.
+/// The SASL authentication state of all clients.
 #[derive(Debug)]
 pub struct Sasl {
     settings: Option<SaslSettings>,
-    /// By the slots of the connections.
+    /// The exchanges, keyed by connection slot.
     exchanges: HashMap<u32, Exchange>,
-    /// Exchanges that have begun since the start. A slot is used again, a number is not.
+    /// The number of exchanges begun so far. It provides unique IDs, since slots are reused.
     begun: u64,
     helpers: Pool<(usize, Verified)>,
-    /// Bytes of the tokens that the helpers have.
+    /// The total size of the tokens that the workers have not finished verifying.
     waiting_bytes: usize,
     verified: Vec<Verified>,
-    /// The hashes of all users that a reload has brought.
+    /// The hashes of all users that any reload has loaded.
     users_ever: BTreeSet<u64>,
 }
 
@@ -51,7 +52,7 @@ struct Exchange {
 enum Side {
     DigestMd5(digest::Server, Arc<Users>),
     Gssapi(Box<gssapi::Server>),
-    /// It has ended, or a helper has it.
+    /// The exchange has ended, or a worker thread currently owns its state.
     None,
 }
 
@@ -65,7 +66,7 @@ impl std::fmt::Debug for Side {
     }
 }
 
-/// The result of a token.
+/// The result of verifying one token.
 #[derive(Debug)]
 struct Verified {
     slot: u32,
@@ -75,7 +76,7 @@ struct Verified {
 }
 
 impl Sasl {
-    /// `wake` is called when a helper has checked a token.
+    /// Creates the authenticator. `wake` is called whenever a worker has verified a token.
     pub fn new(settings: Option<SaslSettings>, wake: &Wake) -> Sasl {
         Sasl {
             settings,
@@ -88,15 +89,15 @@ impl Sasl {
         }
     }
 
-    /// The settings in use.
     pub fn settings(&self) -> Option<&SaslSettings> {
         self.settings.as_ref()
     }
 
-    /// Takes the settings as they were read again. Exchanges that have begun go on with the users that were
-    /// known then. Returns what has changed, unless the settings themselves show it.
+    /// Applies reloaded settings. Exchanges in progress continue with the previous users.
+    ///
+    /// Returns a message if the users have changed, since comparing settings does not reveal that.
     pub fn replace(&mut self, new: Option<SaslSettings>) -> Option<String> {
-        // The core learns only at the start whether SASL is enabled.
+        // SASL cannot be enabled or disabled here, because the core reads that only at startup.
         let (Some(settings), Some(new)) = (&mut self.settings, new) else { return None };
         let changed = match (&settings.verifier, &new.verifier) {
             (Verifier::DigestMd5(old), Verifier::DigestMd5(new)) => old != new,
@@ -114,12 +115,13 @@ impl Sasl {
         &self.users_ever
     }
 
-    /// Whether a client owes the next token of its exchange.
+    /// Returns whether the server is waiting for the client's next token.
     pub fn is_in_exchange(&self, slot: u32) -> bool {
         self.exchanges.get(&slot).is_some_and(|exchange| !matches!(exchange.side, Side::None))
     }
 
-    /// Checks a client's next token; [`Sasl::next_verified`] has the result, perhaps later.
+    /// Starts verifying a client's token. [`Self::next_verified`] returns the result once it is
+    /// ready.
     pub fn verify(&mut self, slot: u32, token: &[u8]) {
         let (number, side) = match self.exchanges.get_mut(&slot) {
             Some(exchange) => (exchange.number, std::mem::replace(&mut exchange.side, Side::None)),
@@ -179,7 +181,6 @@ impl Sasl {
         }
     }
 
-    /// The next result of a helper.
     fn next_helped(&mut self) -> Option<Verified> {
         let (bytes, verified) = self.helpers.next_result()?;
         self.waiting_bytes -= bytes;
@@ -207,7 +208,7 @@ impl Sasl {
         }
     }
 
-    /// The next result, with the slot of its client. Results for closed connections are dropped.
+    /// Returns the next result and its client's slot. Results for closed connections are dropped.
     #[inline]
     pub fn next_verified(&mut self) -> Option<(u32, Step)> {
         loop {
@@ -226,13 +227,13 @@ impl Sasl {
         }
     }
 
-    /// Whether a result has yet to be passed to the core.
+    /// Returns whether a result is waiting to be passed to the core.
     #[inline]
     pub fn has_verified(&self) -> bool {
         !self.verified.is_empty()
     }
 
-    /// The connection of this slot has ended.
+    /// Discards the exchange of a closed connection.
     #[inline]
     pub fn forget(&mut self, slot: u32) {
         if !self.exchanges.is_empty() {
@@ -240,7 +241,7 @@ impl Sasl {
         }
     }
 
-    /// The id of a user in ACLs.
+    /// Returns the ID that represents `user` in ACLs.
     pub fn id(&self, user: &str) -> String {
         self.settings.as_ref().map_or(String::new(), |settings| settings.naming.id(user))
     }

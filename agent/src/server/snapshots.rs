@@ -1,4 +1,4 @@
-//! Starts the snapshots that the disk calls for, and hands their pieces to it.
+//! Starts scheduled snapshots and feeds their data to the disk in slices.
 
 use zk_core::Event;
 use zk_core::replica::ServerRole;
@@ -6,7 +6,7 @@ use zk_core::replica::ServerRole;
 use super::Server;
 use crate::disk::running::schedule::SnapshotReason;
 
-/// Bytes of a snapshot that are asked for in one turn.
+/// The maximum amount of snapshot data to serialize in one turn.
 const SNAPSHOT_SLICE_BYTES: usize = 32 << 10;
 
 impl Server {
@@ -24,7 +24,8 @@ impl Server {
         self.disk.expect_snapshot(is_coming);
     }
 
-    /// Returns whether the snapshot can come without further writes to the log, which may then wait for it.
+    /// Asks the core for a snapshot. Returns whether the snapshot can complete without further log
+    /// writes, in which case the log may safely wait for it.
     #[cold]
     fn request_snapshot(&mut self, reason: SnapshotReason) -> bool {
         if reason == SnapshotReason::FilesRemoved {
@@ -45,7 +46,7 @@ impl Server {
         }
     }
 
-    /// Whether a learner may be receiving the database, or waiting for it.
+    /// Returns whether a learner may be receiving the database or waiting for it.
     fn has_lagging_learner(&self) -> bool {
         let ServerRole::Leading(leader) = self.core.replica.role() else { return false };
         leader.learners

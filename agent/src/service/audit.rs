@@ -1,7 +1,6 @@
-//! The audit log: one line for each change, in Apache's format, through `log` with the target
-//! `audit`.
+//! Writes the audit log in ZooKeeper's format, with one line per change and the log target `audit`.
 //!
-//! The core makes the records; this module only formats them.
+//! The core creates the records, and this module only formats them.
 
 use std::fmt::Write;
 
@@ -12,7 +11,7 @@ use zk_core::audit::{Audit, By};
 use crate::log_events::AUDIT;
 use crate::service::logging::TABBED_TARGET as TARGET;
 
-/// Writes the lines.
+/// The writer for audit messages.
 #[derive(Debug)]
 pub struct AuditLog {
     on: bool,
@@ -21,14 +20,13 @@ pub struct AuditLog {
 }
 
 impl AuditLog {
-    /// With `on` false it writes nothing.
+    /// Creates the writer. Startup and shutdown are logged only if `on` is true.
     pub fn new(on: bool) -> AuditLog {
         let user = if on { User::from_uid(Uid::current()).ok().flatten() } else { None };
         let user = user.map_or_else(|| Uid::current().to_string(), |user| user.name);
         AuditLog { on, user }
     }
 
-    /// Logs a change.
     pub fn change(&self, audit: &Audit) {
         let level = if audit.success { Level::Info } else { Level::Error };
         log::log!(target: TARGET, level, "{AUDIT} {}", self.line(audit));
@@ -39,7 +37,7 @@ impl AuditLog {
         self.server(Level::Info, "serverStart", "success");
     }
 
-    /// Logs that the start has failed.
+    /// Logs that the server failed to start.
     pub fn start_failed(&self) {
         self.server(Level::Error, "serverStart", "failure");
     }
@@ -87,7 +85,7 @@ impl AuditLog {
     }
 }
 
-/// Removes control characters, so that a client cannot forge a field.
+/// Appends a field, removing control characters so that a client cannot forge other fields.
 fn push_field(line: &mut String, key: &str, value: &str) {
     let _ = write!(line, "\t{key}=");
     line.extend(value.chars().filter(|c| !c.is_control()));

@@ -1,8 +1,8 @@
-//! The log: lines `level module: event key=value` on stderr, or entries of the journal when stderr leads
-//! to it.
+//! Writes log messages to stderr as `level module: event key=value`, or directly to the journal if
+//! stderr is connected to it.
 //!
-//! Writing a line never blocks and never fails. Lines that the reader does not accept are dropped,
-//! and their count is logged as soon as it accepts lines again.
+//! Logging never blocks or fails. If the reader falls behind, lines are dropped, and their number
+//! is logged once the reader catches up.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -23,14 +23,14 @@ use crate::service::journal::{self, Journal};
 use crate::sys::clock;
 use crate::sys::date::Date;
 
-/// Longest line: `PIPE_BUF`, which always fits into a writable pipe.
+/// The maximum line length. It equals `PIPE_BUF`, so a line always fits in a writable pipe.
 const LINE_BYTES_MAX: usize = 4096;
-/// Bytes of the last lines that are kept in memory.
+/// The maximum total size of the recent lines that are kept in memory.
 const RECENT_BYTES_MAX: usize = 128 << 10;
-/// Lines of this target have fields between tabs.
+/// The log target of audit messages, whose fields are separated by tabs.
 pub const TABBED_TARGET: &str = "audit";
 
-/// Starts logging. `RUST_LOG` wins over `level` for as long as the process lives.
+/// Initializes logging. If `RUST_LOG` is set, it permanently overrides `level`.
 pub fn start(level: LevelFilter) {
     let journal = Journal::of_stderr();
     // When stderr is the journal but its socket is unreachable, as in a chroot, lines get a
@@ -40,7 +40,7 @@ pub fn start(level: LevelFilter) {
     let mut builder = Builder::new();
     match std::env::var("RUST_LOG") {
         Ok(filters) => builder.parse_filters(&filters),
-        // Everything passes here, so that `set_level` decides.
+        // Allow all levels here, so that `set_level` alone controls the filtering.
         Err(_) => builder.filter_level(LevelFilter::Trace),
     };
     builder.target(Target::Pipe(Box::new(Stderr { pipe: reopen_stderr_pipe() })));
@@ -60,11 +60,11 @@ pub fn start(level: LevelFilter) {
     }
 }
 
-/// The last lines, oldest first, and the sum of their lengths.
+/// The most recent lines, oldest first, and their total size.
 static RECENT: Mutex<(VecDeque<Vec<u8>>, usize)> = Mutex::new((VecDeque::new(), 0));
 
-/// Keeps a line for the admin port, unless it is of the audit log, which holds clients' data. No thread waits
-/// for another here: while one has the list, the lines of the others are not kept.
+/// Saves a line for the admin port. Audit lines are skipped because they contain client data. To
+/// avoid blocking, a line is also skipped if another thread has locked the buffer.
 fn remember(record: &Record<'_>) {
     if record.target() == TABBED_TARGET {
         return;
@@ -80,23 +80,23 @@ fn remember(record: &Record<'_>) {
     }
 }
 
-/// The last lines of the log, oldest first.
+/// Returns the most recent log lines, oldest first.
 pub fn recent() -> Vec<String> {
     let lines = RECENT.lock().map(|recent| recent.0.clone()).unwrap_or_default();
     lines.iter().map(|line| String::from_utf8_lossy(line).trim_end().to_owned()).collect()
 }
 
-/// Changes the level while the server runs; `RUST_LOG` stays what it is.
+/// Changes the log level, unless `RUST_LOG` is set.
 pub fn set_level(level: LevelFilter) {
     if std::env::var_os("RUST_LOG").is_none() {
         log::set_max_level(level);
     }
 }
 
-/// Logs why the process ends: as an event if stderr is the journal, else as a plain line.
+/// Reports a fatal error as a journal event, or as plain text if stderr is not the journal.
 pub fn log_failure(reason: &str, exit_code: i32) {
     if Journal::of_stderr().is_some() {
-        // Logging has not started if the settings were refused.
+        // Logging is not initialized yet if the settings were invalid.
         start(LevelFilter::Info);
         log::error!("{START_FAILED} exit_code={exit_code} reason=\"{reason}\"");
     } else {
@@ -104,7 +104,7 @@ pub fn log_failure(reason: &str, exit_code: i32) {
     }
 }
 
-/// Prints a line on stderr, for the user of a command or before logging has started.
+/// Prints a message to stderr. This is for subcommands and for errors before logging starts.
 pub fn say(line: &str) {
     let _ = writeln!(io::stderr(), "{ERROR_PREFIX}{}", without_errno(line));
 }
@@ -122,12 +122,12 @@ pub fn abort_on_panic(before: fn()) {
     }));
 }
 
-/// The text of a record as one line: control characters become spaces.
+/// Formats a record's text as a single line, replacing control characters with spaces.
 fn text(record: &Record<'_>) -> String {
     let is_audit = record.target() == TABBED_TARGET;
     let is_allowed = |c: char| !c.is_ascii_control() || (is_audit && c == '\t');
     let text = record.args().to_string();
-    // The audit log quotes clients' paths exactly.
+    // The audit log must reproduce client paths exactly.
     let text = if is_audit { text.as_str().into() } else { without_errno(&text) };
     text.chars().map(|c| if is_allowed(c) { c } else { ' ' }).collect()
 }
@@ -151,7 +151,7 @@ fn line(record: &Record<'_>, with_priority: bool) -> Vec<u8> {
     line
 }
 
-/// syslog(3)'s priorities.
+/// Converts a log level to a syslog(3) priority.
 fn priority(level: Level) -> u8 {
     match level {
         Level::Error => 3,
@@ -180,7 +180,7 @@ struct Stderr {
 }
 
 impl Stderr {
-    /// Whether the line was taken.
+    /// Writes a line, or returns false if that would block.
     fn put(&self, line: &[u8]) -> bool {
         match &self.pipe {
             Some(pipe) => {
@@ -199,7 +199,7 @@ impl Stderr {
     }
 }
 
-/// Writes a line, after one about earlier lost lines; or counts it as lost.
+/// Writes a line, or counts it as lost if that fails. Any earlier losses are reported first.
 fn write_or_count_lost(
     put: &dyn Fn(&[u8]) -> bool,
     line: &[u8],

@@ -1,7 +1,8 @@
-//! The memory limit of this process's control group, and the bounds derived from it.
+//! Reads the cgroup's memory limit and derives the server's internal limits from it.
 //!
-//! The tree gets most of it, and queues get small shares. The limit is read at the start and at each
-//! reload, and a limited server reads it every ten seconds, because it can be raised meanwhile.
+//! The tree gets the largest share, and each queue gets a small one. The limit is read at startup
+//! and on every reload. If there is a limit, it is also reread every ten seconds in case it
+//! changes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,15 +13,16 @@ use crate::log_events::{MEMORY_LIMITED, MEMORY_SCARCE};
 use crate::net::clients::{INPUT_TOTAL_BYTES, OUTPUT_TOTAL_BYTES};
 use crate::sys::process::page_bytes;
 
-/// Where control groups are.
+/// The mount point of the cgroup file system.
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
-/// Control groups v1 express "no limit" as a number above this.
+/// In cgroup v1, a value above this threshold means that there is no limit.
 const NO_LIMIT: u64 = 1 << 60;
-/// Use of this many tenths of the limit is logged.
+/// An error is logged when usage reaches this many tenths of a limit.
 const WARNING_TENTHS: u64 = 9;
-/// Queues are never bounded below this, in bytes: a single client may have 16 MiB queued.
+/// The smallest limit for the client queues. A single client may have 16 MiB queued.
 const QUEUE_BYTES_MIN: usize = 32 << 20;
-/// Bytes that a server needs whatever its data; at most half of the limit is set aside for them.
+/// The memory that a server needs regardless of its data. At most half of the limit is reserved for
+/// this.
 const BASE_BYTES: u64 = 32 << 20;
 /// Under a memory limit, a socket accepts no more output while this many bytes await transmission.
 pub const SOCKET_UNSENT_BYTES_MAX: u32 = 128 << 10;
@@ -29,26 +31,25 @@ const RECEIVE_BUFFER_BYTES_MIN: usize = 128 << 10;
 /// If the memory limit allows receive buffers of this size, the kernel sizes them automatically.
 const RECEIVE_BUFFER_BYTES_MAX: usize = 4 << 20;
 
-/// A limit and the file that sets it.
+/// A cgroup memory limit and the file that sets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limit {
     pub bytes: u64,
-    /// Which file.
     pub file: PathBuf,
 }
 
-/// What clients may make the server hold, in bytes.
+/// The limits on the data that is buffered for all clients together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Replies that clients have not read.
+    /// The limit for replies that clients have not read yet.
     pub output_bytes: usize,
-    /// Incomplete requests.
+    /// The limit for partially received requests.
     pub input_bytes: usize,
 }
 
 impl Bounds {
-    /// A quarter of the limit for replies and a sixteenth for requests; the rest is for the tree
-    /// and the disk.
+    /// Allows a quarter of the memory limit for replies and a sixteenth for requests. The rest is
+    /// left for the tree and the storage layer.
     pub fn of(limit: Option<&Limit>) -> Bounds {
         let bytes = limit.map_or(u64::MAX, |limit| limit.bytes);
         let share = |divisor: u64, max: usize| {
@@ -83,7 +84,7 @@ impl SocketBounds {
     }
 }
 
-/// A warning for operators while the tree is near its limit.
+/// Returns a warning for operators if the tree is close to its memory limit.
 pub fn tree_warning(core: &Replica) -> Option<String> {
     if !is_near_limit(core) {
         return None;
@@ -99,7 +100,7 @@ fn is_near_limit(core: &Replica) -> bool {
     core.tree().weight() >= core.config().tree_bytes_max / 10 * WARNING_TENTHS
 }
 
-/// The least limit of this process's control group and those above it; `None` without one.
+/// Returns the lowest memory limit of this process's cgroup and its ancestors, if there is one.
 pub fn limit() -> Option<Limit> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
     limit_in(Path::new(CGROUP_ROOT), &groups)
@@ -113,13 +114,14 @@ fn limit_in(root: &Path, groups: &str) -> Option<Limit> {
         let (base, files): (PathBuf, &[&str]) = match controllers {
             "" => (root.to_owned(), &["memory.max", "memory.high"]),
             list if list.split(',').any(|controller| controller == "memory") => {
-                // The soft limit of version 1 does not limit a group while the host has free memory.
+                // Ignore the cgroup v1 soft limit, which has no effect while the host has free
+                // memory.
                 (root.join("memory"), &["memory.limit_in_bytes"])
             }
             _ => continue,
         };
 
-        // In a container the process's own group may be mounted as the root.
+        // In a container, the process's own cgroup may be mounted as the root.
         let cgroup = base.join(path.trim_start_matches('/'));
         let cgroup = if cgroup.is_dir() { cgroup } else { base.clone() };
         for dir in cgroup.ancestors().take_while(|dir| dir.starts_with(&base)) {
@@ -139,7 +141,7 @@ fn read_number(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// Bytes of memory of this process that the kernel cannot take back without swapping; 0 when
+/// Returns the bytes of process memory that the kernel cannot reclaim without swapping, or 0 if
 /// `/proc` is unreadable.
 pub fn used() -> u64 {
     let Ok(text) = fs::read_to_string("/proc/self/statm") else { return 0 };
@@ -149,24 +151,25 @@ pub fn used() -> u64 {
     resident.saturating_sub(shared) * page_bytes()
 }
 
-/// Notices when many clients have left, so that their memory can be returned to the kernel.
+/// Detects when many clients have disconnected, so that their memory can be released.
 #[derive(Debug, Default)]
 pub struct Peak {
-    /// The most connections since memory was last returned.
+    /// The highest connection count since memory was last released.
     peak: usize,
-    /// When memory is returned next, `Now::mono_ms`, and whether that is the last time.
+    /// The monotonic time of the next release, and whether it is the final one.
     due: Option<(i64, bool)>,
 }
 
 impl Peak {
-    /// Fewer connections leave too little memory to be worth the time.
+    /// Below this peak, there is too little memory to be worth releasing.
     const CONNECTIONS_MIN: usize = 1000;
-    /// Memory is returned this long after half of the connections have ended, in ms.
+    /// The delay between the loss of half the connections and the first release.
     const FIRST_DELAY_MS: i64 = 2000;
-    /// And again this much later, when their sessions have expired with the default timeouts.
+    /// The further delay until the second release. By then, sessions with default timeouts have
+    /// expired.
     const SECOND_DELAY_MS: i64 = 45_000;
 
-    /// Takes the number of connections; true when memory should be returned now.
+    /// Records the connection count, and returns whether memory should be released now.
     #[inline]
     pub fn has_left(&mut self, connections: usize, now_ms: i64) -> bool {
         self.peak = self.peak.max(connections);
@@ -177,7 +180,7 @@ impl Peak {
                 false
             }
             Some((due_ms, is_last)) if now_ms >= due_ms => {
-                // Clients that are back after an election need their memory again.
+                // Clients that reconnected after an election still need their memory.
                 let has_left = is_last || is_halved;
                 self.due = is_halved.then_some((now_ms + Peak::SECOND_DELAY_MS, true));
                 self.peak = connections;
@@ -188,29 +191,27 @@ impl Peak {
     }
 }
 
-/// Checks periodically how much of the limit is used.
+/// Periodically compares memory usage with the cgroup's limit.
 #[derive(Debug, Default)]
 pub struct Watch {
     limit: Option<Limit>,
-    /// The tree's share of the limit; 0 for no bound.
+    /// The tree's share of the memory limit, or 0 if the tree is unlimited.
     pub tree_percent: u64,
-    /// When a tree near its limit may be logged again, `Now::mono_ms`.
+    /// The earliest monotonic time at which the tree size warning may be repeated.
     tree_line_ms: i64,
-    /// The used share of the limit in percent, while memory is scarce.
+    /// The percentage of the limit in use, if memory is running low.
     scarce: Option<u64>,
-    /// The time of the next check, `Now::mono_ms`.
+    /// The monotonic time of the next check.
     look_ms: i64,
-    /// Whether many clients have left.
     pub peak: Peak,
 }
 
-/// Time between two checks, in ms.
 const CHECK_INTERVAL_MS: i64 = 10_000;
-/// Time between two lines about a tree near its limit, in ms.
+/// The minimum interval between warnings that the tree is close to its limit.
 const TREE_WARNING_INTERVAL_MS: i64 = 600_000;
 
 impl Watch {
-    /// Reads the limit, and lowers the core's bounds to their shares of it.
+    /// Reads the memory limit, and lowers the limits in the core's configuration to fit within it.
     pub fn new(tree_percent: u64, core: &mut Config) -> Watch {
         let mut monitor = Watch { tree_percent, ..Watch::default() };
         monitor.read();
@@ -224,7 +225,7 @@ impl Watch {
         monitor
     }
 
-    /// The greatest weight of the tree.
+    /// Returns the maximum memory that the tree may use.
     pub fn tree_bytes(&self) -> u64 {
         match &self.limit {
             Some(Limit { bytes, .. }) if self.tree_percent > 0 => {
@@ -234,7 +235,8 @@ impl Watch {
         }
     }
 
-    /// Bytes of txns that may wait in one place: to be committed, logged or sent to the leader.
+    /// Returns the size limit for each queue of transactions that are waiting to be committed,
+    /// logged or sent to the leader.
     pub fn queue_bytes(&self) -> usize {
         self.limit.as_ref().map_or(usize::MAX, |limit| (limit.bytes / 64) as usize)
     }
@@ -244,7 +246,7 @@ impl Watch {
         self.limit.as_ref().map(SocketBounds::of)
     }
 
-    /// Logs a tree that is near its limit.
+    /// Logs a rate-limited error if the tree is close to its limit.
     #[inline]
     pub fn look_at_tree(&mut self, core: &Replica, now_ms: i64) {
         if now_ms >= self.tree_line_ms && is_near_limit(core) {
@@ -258,14 +260,15 @@ impl Watch {
         }
     }
 
-    /// Whether there is a limit, and its next check is due.
+    /// Returns whether there is a memory limit and it is time to check it again.
     pub fn is_due(&self, now_ms: i64) -> bool {
         self.limit.is_some() && now_ms >= self.look_ms
     }
 
     /// Reads the limit again, logs it if it has changed, and returns the bounds.
     pub fn read(&mut self) -> Bounds {
-        // A server without a free descriptor cannot read the files, and still has its limit.
+        // Keep the previous limit if its file is unreadable, for example because the server has run
+        // out of file descriptors.
         let limit =
             limit().or_else(|| self.limit.clone().filter(|old| fs::read(&old.file).is_err()));
         let bounds = Bounds::of(limit.as_ref());
@@ -283,7 +286,7 @@ impl Watch {
         bounds
     }
 
-    /// Checks the use of memory when that is due. Logs once each time that memory becomes scarce.
+    /// Checks memory usage if a check is due, and logs an error when it crosses the threshold.
     pub fn look(&mut self, now_ms: i64) {
         let Some(limit) = &self.limit else { return };
         if now_ms < self.look_ms {
@@ -301,7 +304,7 @@ impl Watch {
         self.scarce = scarce.then(|| used.saturating_mul(100) / limit.bytes.max(1));
     }
 
-    /// The used share of the limit at the last check, in percent, if memory was scarce.
+    /// Returns the percentage of the limit in use, if memory was running low at the last check.
     pub fn scarce(&self) -> Option<u64> {
         self.scarce
     }

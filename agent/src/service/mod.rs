@@ -1,4 +1,4 @@
-//! What a daemon owes its host: logs, reports to the service manager, and a bound on its memory.
+//! Integrates the server with its host through logging, systemd notifications and memory limits.
 
 pub mod journal;
 pub mod logging;

@@ -1,23 +1,24 @@
-//! The result of a reload, which the server stores for `zk-agent reload`.
+//! Passes the result of a reload from the server to the `zk-agent reload` command.
 //!
-//! The server writes the result of each reload into `$RUNTIME_DIRECTORY/reload`: a line with its
-//! process id, the number of the reload and `done` or `refused`, then what the reload changed, or
-//! why it was refused. Without that variable nothing is written, and the command cannot wait.
+//! The server writes each result to `$RUNTIME_DIRECTORY/reload`. The first line contains the
+//! process ID, the reload's sequence number, and `done` or `refused`. The remaining lines contain
+//! the changes or the error. If the variable is unset, nothing is written, and the command cannot
+//! wait for the result.
 
 use std::path::PathBuf;
 
-/// Longest result that is read, in bytes.
+/// A stored result is truncated to this size when it is read.
 const RESULT_BYTES_MAX: usize = 64 << 10;
 
-/// The result of a reload: a line for each setting that differs, or why it was refused.
+/// A description of each changed setting, or the reason why the reload was rejected.
 pub type Outcome = Result<Vec<String>, String>;
 
-/// The path of the result; `None` without `$RUNTIME_DIRECTORY`.
+/// Returns the path of the result file, or `None` if `$RUNTIME_DIRECTORY` is unset.
 pub fn file() -> Option<PathBuf> {
     Some(super::systemd::runtime_directory()?.join("reload"))
 }
 
-/// Stores the result of this process's reload number `count`.
+/// Writes the result file. `count` is the reload's sequence number within this process.
 pub fn store(count: u64, outcome: &Outcome) {
     let Some(path) = file() else { return };
     let header = |word: &str| format!("{} {count} {word}\n", std::process::id());
@@ -33,7 +34,7 @@ pub fn store(count: u64, outcome: &Outcome) {
     }
 }
 
-/// The same as a line for `systemctl status`.
+/// Formats the result of a reload for `systemctl status`.
 pub fn status_line(outcome: &Outcome) -> String {
     match outcome {
         Ok(lines) if lines.is_empty() => "Reloaded: nothing has changed".to_owned(),
@@ -42,13 +43,13 @@ pub fn status_line(outcome: &Outcome) -> String {
     }
 }
 
-/// A stored result.
+/// The parsed contents of the result file.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Stored {
     pid: i32,
-    /// The number of the reload.
+    /// The reload's sequence number.
     pub count: u64,
-    /// False when it was refused.
+    /// Whether the reload succeeded.
     pub done: bool,
     /// The changes, or the reason for the refusal.
     pub text: String,
@@ -63,7 +64,7 @@ fn parse(text: &str) -> Option<Stored> {
     Some(Stored { pid, count, done, text: rest.to_owned() })
 }
 
-/// The last result of the server with this process id.
+/// Returns the latest result if it was written by the process `pid`.
 pub fn read(pid: i32) -> Option<Stored> {
     let bytes = std::fs::read(file()?).ok()?;
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(RESULT_BYTES_MAX)]).into_owned();

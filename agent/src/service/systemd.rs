@@ -1,7 +1,6 @@
-//! Notifications to the service manager: ready, status, reloading, stopping, and watchdog pings.
+//! Sends state changes, status lines and watchdog pings to systemd.
 //!
-//! Without a service manager (no `NOTIFY_SOCKET`) nothing is sent. A message that can't be sent is
-//! no reason to fail.
+//! Nothing is sent unless `NOTIFY_SOCKET` is set. Failures to send a notification are ignored.
 
 use std::os::fd::BorrowedFd;
 use std::path::PathBuf;
@@ -11,61 +10,63 @@ use sd_notify::NotifyState;
 use crate::log_events::WATCHDOG_WITHHELD;
 use crate::sys::clock;
 
-/// The service manager.
+/// A handle for sending notifications to the service manager.
 #[derive(Debug)]
 pub struct Systemd {
     listens: bool,
-    /// Time between two watchdog pings in ms; `None` without a watchdog.
+    /// The interval between watchdog pings, or `None` if the watchdog is disabled.
     watchdog_ms: Option<i64>,
     next_ms: i64,
     status_ms: i64,
-    /// Pings are withheld, and that has been logged.
+    /// Whether the server has already logged that it is withholding pings.
     withheld: bool,
 }
 
-/// Time between two lines for `systemctl status`, in ms; and while something is wrong.
+/// The normal interval between updates of the status line.
 const STATUS_INTERVAL_MS: i64 = 10_000;
 const UNHEALTHY_STATUS_INTERVAL_MS: i64 = 2000;
-/// By how much a long step extends the time that the service manager gives, in µs.
+/// The timeout extension that a long-running step requests from the service manager.
 const TIMEOUT_EXTENSION_US: u32 = 30_000_000;
 
 impl Systemd {
     pub fn from_environment() -> Systemd {
-        // Half of what is asked for, as sd_watchdog_enabled(3) advises.
+        // Ping at half the timeout, as sd_watchdog_enabled(3) recommends.
         let watchdog_ms = sd_notify::watchdog_enabled()
             .map(|timeout| i64::try_from(timeout.as_millis() / 2).unwrap_or(i64::MAX).max(1));
         let listens = std::env::var_os("NOTIFY_SOCKET").is_some();
         Systemd { listens, watchdog_ms, next_ms: 0, status_ms: 0, withheld: false }
     }
 
-    /// One that sends nothing.
+    /// Returns a notifier that sends nothing.
     #[cfg(test)]
     fn absent() -> Systemd {
         Systemd { listens: false, watchdog_ms: None, next_ms: 0, status_ms: 0, withheld: false }
     }
 
-    /// Whether there is a service manager that may keep descriptors. A container's runtime passes none on.
+    /// Returns whether a service manager is available to store file descriptors. Container runtimes
+    /// do not pass descriptors to the next process.
     pub fn may_keep(&self) -> bool {
         self.listens && std::process::id() != 1
     }
 
-    /// The server serves.
+    /// Reports that the server is ready.
     pub fn ready(&self) {
         self.notify(&[NotifyState::Ready]);
     }
 
-    /// Ends a reload; the status line with its result stays for a while.
+    /// Reports that a reload has finished, and shows `line` for one full status interval.
     pub fn reloaded(&mut self, line: &str, now_ms: i64) {
         self.status_ms = now_ms + STATUS_INTERVAL_MS;
         self.notify(&[NotifyState::Ready, NotifyState::Status(line)]);
     }
 
-    /// A line for `systemctl status`.
+    /// Sets the line that `systemctl status` shows.
     pub fn status(&self, line: &str) {
         self.notify(&[NotifyState::Status(line)]);
     }
 
-    /// Whether a new status line is due; never without a service manager.
+    /// Returns whether a status update is due, and schedules the next one if so. Always returns
+    /// false without a service manager.
     pub fn wants_status(&mut self, now_ms: i64) -> bool {
         let due = self.listens && now_ms >= self.status_ms;
         if due {
@@ -74,18 +75,18 @@ impl Systemd {
         due
     }
 
-    /// The next line for `systemctl status` is due at once.
+    /// Makes the next status update due immediately.
     pub fn status_is_due(&mut self) {
         self.status_ms = 0;
     }
 
-    /// The status line reports a problem, so the next one is due soon.
+    /// Schedules an early status update, because the current status reports a problem.
     pub fn status_is_bad(&mut self, now_ms: i64) {
         self.status_ms = now_ms + UNHEALTHY_STATUS_INTERVAL_MS;
     }
 
-    /// Extends the service manager's timeout by 30 seconds and pings the watchdog. Only work that
-    /// makes progress may call this.
+    /// Extends the service manager's timeout by 30 seconds and pings the watchdog. Call this only
+    /// while the work is making progress.
     pub fn long_step(&self, line: &str) {
         let states =
             [NotifyState::Status(line), NotifyState::ExtendTimeoutUsec(TIMEOUT_EXTENSION_US)];
@@ -95,13 +96,13 @@ impl Systemd {
         }
     }
 
-    /// Has the service manager keep descriptors under a name, so that the next start gets them.
+    /// Stores file descriptors with the service manager, which passes them to the next process.
     ///
     /// # Errors
-    /// When the message cannot be sent.
+    /// Fails if the message cannot be sent.
     pub fn keep(&self, name: &str, fds: &[BorrowedFd<'_>]) -> std::io::Result<()> {
         if self.listens && !fds.is_empty() {
-            // The manager would drop a descriptor that hangs up.
+            // Without `FDPOLL=0`, systemd would discard a descriptor that hangs up.
             let states =
                 [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
             sd_notify::notify_with_fds(&states, fds)?;
@@ -109,30 +110,30 @@ impl Systemd {
         Ok(())
     }
 
-    /// Makes the service manager close all sockets that it keeps under a name.
+    /// Makes the service manager close all descriptors stored under `name`.
     pub fn forget(&self, name: &str) {
         self.notify(&[NotifyState::FdStoreRemove, NotifyState::FdName(name)]);
     }
 
-    /// The settings are being read again; [`Systemd::ready`] ends it.
+    /// Reports that a reload has begun. Call [`Self::ready`] when it finishes.
     pub fn reloading(&self) {
         let now_us = clock::monotonic_us();
         self.notify(&[NotifyState::Reloading, NotifyState::MonotonicUsec(now_us)]);
     }
 
-    /// The server stops: it hands over leadership and sends pending replies.
+    /// Reports that the server is handing over leadership and sending its last replies.
     pub fn stopping(&self) {
         let line = NotifyState::Status("Stopping: handing over, and sending pending replies");
         let extend = NotifyState::ExtendTimeoutUsec(TIMEOUT_EXTENSION_US);
         self.notify(&[NotifyState::Stopping, line, extend]);
     }
 
-    /// The loop has ended, and the last txns go to the disk.
+    /// Reports that the event loop has exited and the last transactions are being written.
     pub fn closing(&self) {
         self.long_step("Stopping: writing the last txns");
     }
 
-    /// The server did not start or has failed: why, and the errno, if any.
+    /// Reports why the server failed or could not start.
     pub fn failed(&self, reason: &str, errno: Option<i32>) {
         let line = format!("Failed: {}", zk_wire::wording::without_errno(reason));
         self.notify(&[NotifyState::Status(&line)]);
@@ -141,8 +142,8 @@ impl Systemd {
         }
     }
 
-    /// Pings the watchdog after a complete turn, when that is due, unless the log's thread hangs.
-    /// `stuck` returns for how many ms it has hung, if it does.
+    /// Pings the watchdog if a ping is due, unless the log thread is stuck. In that case, `stuck`
+    /// returns how long the thread has been stuck, in milliseconds.
     pub fn after_turn(&mut self, now_ms: i64, stuck: impl FnOnce() -> Option<i64>) {
         let Some(interval_ms) = self.watchdog_ms else { return };
         if now_ms < self.next_ms {
@@ -163,12 +164,12 @@ impl Systemd {
         }
     }
 
-    /// When the next watchdog ping is due, `Now::mono_ms`.
+    /// Returns the monotonic time when the next watchdog ping is due.
     pub fn deadline_ms(&self) -> i64 {
         if self.watchdog_ms.is_some() { self.next_ms } else { i64::MAX }
     }
 
-    /// For a load that begins now.
+    /// Reports that data loading has begun, and returns a tracker for its progress.
     pub fn progress(&self, now_ms: i64) -> Progress<'_> {
         self.long_step("Loading the data directory");
         Progress {
@@ -186,12 +187,12 @@ impl Systemd {
     }
 }
 
-/// Bytes loaded between two readings of the clock.
+/// The amount of data loaded between checks of the clock.
 const CLOCK_CHECK_INTERVAL_BYTES: u64 = 16 << 20;
-/// Time between two messages about a load, in ms.
+/// The minimum interval between progress reports.
 const PROGRESS_INTERVAL_MS: i64 = 5000;
 
-/// The progress of a load, which keeps extending the service manager's timeout.
+/// Tracks the progress of data loading, and keeps extending the service manager's timeout.
 #[derive(Debug)]
 pub struct Progress<'a> {
     systemd: &'a Systemd,
@@ -201,7 +202,7 @@ pub struct Progress<'a> {
 }
 
 impl Progress<'_> {
-    /// Counts loaded bytes.
+    /// Records that `bytes` more bytes have been loaded.
     #[inline]
     pub fn add(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
@@ -227,7 +228,7 @@ pub fn runtime_directory() -> Option<PathBuf> {
     std::env::split_paths(&list).next()
 }
 
-/// Triggers the watchdog at once, after a panic in any thread.
+/// Triggers the watchdog immediately. This is called when any thread panics.
 pub fn trigger() {
     let _ = sd_notify::notify(&[NotifyState::WatchdogTrigger]);
 }

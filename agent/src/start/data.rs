@@ -1,4 +1,4 @@
-//! Opens and loads the data directory, and lets the core verify what was found.
+//! Opens and loads the data directory at startup, and has the core verify the loaded state.
 
 use std::path::Path;
 
@@ -27,19 +27,19 @@ impl From<DiskError> for Failure {
     }
 }
 
-/// What a server starts with. It has no log while it repairs itself.
+/// The state that a server starts with. The log position is `None` during a repair.
 type InitialState = (Recovered, Option<LogPosition>, Loaded);
 
-/// Returns the core, the disk, how the loading went, and the current epoch.
+/// Loads the data, and returns the core, the disk service, a load summary and the current epoch.
 pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loaded, i64), Failure> {
     let mut config = Config { seed: chance(), ..settings.core.clone() };
     if !settings.disk.has_snap_count {
-        // The disk's schedule applies the default, together with the size of the log.
+        // The snapshot schedule applies the default count instead, and also considers the log size.
         config.snapshot_txns = u32::MAX;
     }
 
     let log_dir = (settings.log_dir != settings.data_dir).then_some(settings.log_dir.as_path());
-    // A standalone server has no id; Apache's server shows 0 for it.
+    // A standalone server has no ID, which ZooKeeper reports as 0.
     let server_id = config.ensemble.as_ref().map_or(0, |ensemble| ensemble.me);
     let wall_ms = clock::now().wall_ms;
     let pause = || std::thread::sleep(LOCK_PAUSE);
@@ -84,7 +84,7 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
     let mut disk = Disk::start(dir, position, settings, config.clone(), wake)?;
     disk.schedule.on_logged(loaded.txns, 0);
 
-    // What the next start would assume anyway is not written.
+    // Skip the write if the next startup would assume the same provenance anyway.
     let is_assumed = |provenance: &Provenance| match &previous {
         Some(previous) => provenance == previous,
         None => *provenance == Provenance::default() || *provenance == stored.assumed(*epochs),
@@ -92,8 +92,9 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
     if let Some(provenance) = &stored.provenance
         && !is_assumed(provenance)
     {
-        // A former member records that it is standalone before it resumes a session which others may hold. But
-        // a standalone server must start on a full disk too: then the disk's thread reports that, and tries again.
+        // A former member must record that it is standalone before it resumes a session that other
+        // servers may hold. However, a standalone server must also start on a full disk. In that
+        // case, the disk thread reports the error and retries.
         let is_standalone = config.ensemble.is_none();
         let is_saved = is_standalone
             && stored.list.is_some()
@@ -105,7 +106,7 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
     Ok((Replica::new(config, recovered, clock::now()), disk, loaded, epoch))
 }
 
-/// Whether this is a member with a new log disk that may fetch its data from the others.
+/// Returns whether this member has a new log disk and may fetch its data from the other members.
 fn may_repair_log(folders: &Folders, config: &Config, wall_ms: i64) -> Result<bool, DiskError> {
     if !has_new_log_disk(folders)? {
         return Ok(false);
@@ -114,7 +115,7 @@ fn may_repair_log(folders: &Folders, config: &Config, wall_ms: i64) -> Result<bo
     Ok(provenance::load(&folders.data)?.on_damage(config, epochs, wall_ms).is_ok())
 }
 
-/// `None`: the files are to be set aside.
+/// Loads and verifies the data. Returns `None` if the existing files must be set aside.
 fn verify(
     settings: &Settings,
     config: &Config,
@@ -147,7 +148,8 @@ fn verify(
             if !settings.disk.sync
                 && let Some(provenance) = &mut stored.provenance
             {
-                // With forceSync=no the operator has accepted that a power cut takes committed txns.
+                // With forceSync=no, the operator accepts that a power failure can lose committed
+                // transactions.
                 provenance.floor = provenance.floor.min(state.tree.last_zxid());
             }
             match stored.on_loaded(config, server_id, &state) {
@@ -180,8 +182,8 @@ fn verify(
     Ok(Some((state, None, Loaded::default())))
 }
 
-/// Removes the file `initialize`, by which the operator marks an empty directory as that of a new
-/// ensemble. True when it existed.
+/// Removes the `initialize` file and returns whether it existed. An operator creates this file to
+/// mark an empty directory as part of a new ensemble.
 fn take_initialize(log_dir: &Path) -> Result<bool, Failure> {
     let path = log_dir.join("initialize");
     match std::fs::remove_file(&path) {

@@ -1,4 +1,4 @@
-//! Checks at the start that the server can use its data directories.
+//! Checks at startup that the server can use its data directories.
 
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -11,15 +11,15 @@ use crate::disk::directory::extent::Extent;
 use crate::disk::directory::folders::{APACHES, OURS};
 use crate::settings::Settings;
 
-/// The exit code, as in Apache's server.
+/// ZooKeeper's exit code for an inaccessible data directory.
 const EXIT_NOT_ACCESSIBLE: i32 = 3;
 
-/// Makes the data directories unless `datadir.autocreate` is false, and checks their permissions.
+/// Creates the data directories unless `datadir.autocreate` is false, and checks their permissions.
 pub(super) fn check(settings: &Settings) -> Result<(), Failure> {
     for (key, dir) in [("dataDir", &settings.data_dir), ("dataLogDir", &settings.log_dir)] {
         let created =
             if settings.disk.create_directories { std::fs::create_dir_all(dir) } else { Ok(()) };
-        // Once the server's own folder exists, only that must be writable.
+        // Once zk-agent's subdirectory exists, its parent no longer needs to be writable.
         let subdirectory = dir.join("zk-agent");
         let write_dir = if subdirectory.is_dir() { &subdirectory } else { dir };
         let readable = created.and_then(|()| std::fs::read_dir(dir)).map_err(|error| (dir, error));
@@ -38,8 +38,8 @@ pub(super) fn check(settings: &Settings) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warns if `dataDir` is new and the default directory has txns. It is no error: the package starts a
-/// server there before the operator has chosen a directory.
+/// Warns if `dataDir` is new while the default directory contains transactions. This is not an
+/// error, because the package starts a server there before the operator has chosen a directory.
 pub(super) fn warn_of_data_left_behind(settings: &Settings, default: Option<&Path>) {
     let is_new = [OURS, APACHES].iter().all(|name| !settings.data_dir.join(name).exists());
     if is_new
@@ -59,7 +59,7 @@ fn user_name(user: Uid) -> String {
     User::from_uid(user).ok().flatten().map_or_else(|| format!("user {user}"), |user| user.name)
 }
 
-/// The cause and the remedy.
+/// Describes why a data directory is unusable and how to fix it.
 fn explain(key: &str, dir: &Path, error: &io::Error) -> String {
     let nearest = dir.ancestors().find_map(|path| Some((path, path.metadata().ok()?)));
     match (error.kind(), nearest) {

@@ -1,5 +1,7 @@
-//! Starts a server in the order that gives each step a clear error: settings, log, limits, ports,
-//! recovery, loop.
+//! Starts the server.
+//!
+//! The steps are ordered so that each failure produces a clear error: read the settings, start
+//! logging, raise the limits, bind the ports, recover the data, and run the event loop.
 
 mod data;
 mod directories;
@@ -36,33 +38,32 @@ use crate::sys::{clock, limits};
 use crate::worker::{Wake, wake_of};
 use ports::{enable_tls, give_back, listen_to_peers, open_admin, open_ports};
 
-/// Descriptors that are kept for files, signals and the poll.
+/// The number of file descriptors reserved for data files, signals and polling.
 const DESCRIPTORS_RESERVED: u64 = 64;
 
-/// Why a server didn't start or ended, with the exit code for it.
+/// An error that prevents the server from starting or forces it to exit.
 #[derive(Debug)]
 pub enum Failure {
-    /// The settings can't be used.
+    /// The settings are invalid.
     Settings(Refusal),
-    /// The data directory can't be used: the exit code, and what is wrong.
+    /// The data directory is unusable. Contains the exit code and the message.
     Data(i32, String),
-    /// The disk failed while the server ran.
+    /// The disk failed while the server was running.
     Disk(String),
-    /// The service manager passes sockets that this server cannot use.
+    /// The service manager passed sockets that this server cannot use.
     Sockets(String),
-    /// A port for the other servers cannot be bound: the address and the error.
+    /// A quorum or election port cannot be bound.
     Peers(String),
-    /// A port for HTTP cannot be bound: the address, the error and the remedy.
+    /// An HTTP port cannot be bound.
     Admin(String),
-    /// A port for clients cannot be bound: the key that names it, its address and the error.
+    /// A client port cannot be bound. Contains the name of its setting, the address and the error.
     Port(&'static str, SocketAddr, io::Error),
-    /// The operating system refused something: what was tried, and the error.
+    /// A system call failed. Contains the attempted action and the error.
     System(String, io::Error),
 }
 
 impl Failure {
-    /// 78 for settings, 74 for the disk, 14 for the ports of peers and 4 for the admin port (as Apache's
-    /// server), else 1 or the code in `Data`.
+    /// Returns the process exit code. The codes for peer and admin ports match ZooKeeper's.
     pub fn exit_code(&self) -> i32 {
         match self {
             Failure::Settings(_) | Failure::Sockets(_) => 78,
@@ -106,7 +107,7 @@ pub fn run(source: &Source) -> Result<(), Failure> {
 }
 
 fn start_and_serve(source: &Source) -> Result<(), Failure> {
-    // Before the first thread, so that no thread takes a signal.
+    // Block the signals before spawning any threads, so that all threads inherit the mask.
     let mut signals = Signals::open().map_err(system("receive signals"))?;
     let Some(settings) = load_settings_with_retry(source, &mut signals)? else { return Ok(()) };
 
@@ -130,7 +131,7 @@ fn start_and_serve(source: &Source) -> Result<(), Failure> {
 
     let end = server.run().map_err(system("poll"))?;
     if end == End::StoppedAtOnce {
-        // All acknowledged txns are on disk, so the log need not be closed.
+        // All acknowledged transactions are on disk, so the log does not need to be closed.
         log::warn!("start: stopped_at_once");
         std::process::exit(1);
     }
@@ -144,15 +145,15 @@ fn start_and_serve(source: &Source) -> Result<(), Failure> {
     }
 }
 
-/// Time between two attempts to read the settings while a name does not resolve.
+/// The interval between attempts to load the settings while a host name does not resolve.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Time between two checks for a stop signal meanwhile.
+/// The interval between checks for a stop signal while waiting to retry.
 const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Longest time between two lines about a wait, which begin a second apart and become rarer.
+/// The interval between log messages about the wait doubles until it reaches this limit.
 const LOG_INTERVAL_MAX: Duration = Duration::from_secs(300);
 
-/// Reads the settings, and retries while a name does not resolve: after a reboot the name server
-/// often starts later than this server. `None` when a signal stops the server first.
+/// Loads the settings, retrying while a host name does not resolve. After a reboot, DNS often
+/// becomes available later than this server. Returns `None` if a stop signal arrives first.
 fn load_settings_with_retry(
     source: &Source,
     signals: &mut Signals,
@@ -184,10 +185,10 @@ fn load_settings_with_retry(
     }
 }
 
-/// Opens the ports, recovers the state and returns a server whose loop has not turned yet.
+/// Opens the ports, recovers the data, and returns a server that is ready to run.
 ///
 /// # Errors
-/// The first step that fails.
+/// Returns the error of the first step that fails.
 pub fn assemble(
     source: &Source,
     mut settings: Settings,
@@ -205,7 +206,7 @@ pub fn assemble(
     let mut arrived = Arrived::take(handed_over, &Admission::of(&settings), descriptors);
     ports::apply_restrictions(&mut passed, &mut arrived);
 
-    // Before recovery, which may take long, so that a port in use is reported at once.
+    // Bind the ports before the potentially slow recovery, so that conflicts are reported early.
     let ports = open_ports(&settings, &mut passed)?;
     let address = ports.main.address();
     let secure_address = ports.secure_address();
@@ -264,7 +265,7 @@ fn warn_of_ttls(core: &zk_core::Replica) {
     }
 }
 
-/// Raises the limit of open files, and returns how many of them clients may have.
+/// Raises the open file limit, and returns the number of descriptors available for clients.
 fn descriptors_for_clients(settings: &Settings) -> u64 {
     let has_http = settings.admin.port.is_some() || settings.admin.metrics_port.is_some();
     let reserved = DESCRIPTORS_RESERVED + if has_http { admin::port::DESCRIPTORS_MAX } else { 0 };
@@ -272,7 +273,8 @@ fn descriptors_for_clients(settings: &Settings) -> u64 {
     limits::raise_open_files().saturating_sub(reserved + threads).max(1)
 }
 
-/// With `reconfigEnabled`, configurations are saved beside the settings file.
+/// Creates the membership updater for an ensemble member. With `reconfigEnabled`, it saves each
+/// membership next to the configuration file.
 fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Failure> {
     let Some(ensemble) = &settings.core.ensemble else { return Ok(None) };
     let mut files = None;
@@ -304,7 +306,7 @@ fn system(action: &str) -> impl FnOnce(io::Error) -> Failure + use<> {
     move |error| Failure::System(action, error)
 }
 
-/// A number that differs from start to start.
+/// Returns a random seed that differs on every startup.
 fn chance() -> u64 {
     RandomState::new().hash_one(0)
 }

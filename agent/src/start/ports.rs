@@ -1,4 +1,4 @@
-//! The ports of a server that starts: new ones, or those that the service manager passes.
+//! Binds the server's ports at startup, or reuses the sockets that the service manager passes.
 
 use std::io::{Error, ErrorKind};
 use std::net::SocketAddr;
@@ -35,7 +35,7 @@ pub(super) fn apply_restrictions(passed: &mut PassedSockets, arrived: &mut Optio
     restrictions.record();
 }
 
-/// Opens the ports for clients: with TLS, without, or both.
+/// Opens the plaintext and TLS client ports that are configured.
 pub(super) fn open_ports(
     settings: &Settings,
     passed: &mut PassedSockets,
@@ -54,7 +54,7 @@ pub(super) fn open_ports(
     Ok(ports)
 }
 
-/// Why the port of the setting `key` cannot be bound, and the remedy.
+/// Describes why the port configured by `key` cannot be bound, and how to fix it.
 pub(super) fn explain(key: &str, address: SocketAddr, error: &Error) -> String {
     match error.kind() {
         ErrorKind::AddrInUse => format!(
@@ -71,7 +71,7 @@ pub(super) fn explain(key: &str, address: SocketAddr, error: &Error) -> String {
     }
 }
 
-/// Opens the admin port before the data is loaded, so that probes get an answer meanwhile.
+/// Opens the admin port. This happens before data loading, so that probes are answered during it.
 pub(super) fn open_admin(settings: &Settings, wake: &Wake) -> Result<Option<Listening>, Failure> {
     port::start(settings, wake).map_err(|(key, address, error)| {
         let reason = explain(key, address, &error);
@@ -93,8 +93,7 @@ pub(super) fn enable_tls(
     Some(Certificates::new(in_use, wake))
 }
 
-/// Closes stored sockets that are no longer needed, and warns of a unit's sockets that nothing
-/// uses.
+/// Closes stored sockets that are no longer needed, and warns about unused socket units.
 pub(super) fn give_back(passed: &PassedSockets, systemd: &Systemd) {
     for (name, address) in passed.unused() {
         let address = address.map_or(String::new(), |address| address.to_string());
@@ -118,7 +117,7 @@ pub(super) fn listen_to_peers(
     let listeners = peers::bind(&mut bound, passed).map_err(Failure::Peers)?;
     let peers = Peers::new(&bound, listeners, poll.registry(), wake);
     let mut peers = peers.map_err(system("register with the poll"))?;
-    // Addresses that are missing now are tried while the server runs.
+    // Addresses that are not available yet are retried while the server runs.
     peers.listen_at(&settings.election, &settings.quorum);
     for (port, address) in peers.addresses() {
         log::info!("start: listening port={port:?} address={address}");

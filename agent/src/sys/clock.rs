@@ -1,26 +1,26 @@
-//! The two clocks of the daemon. The loop reads both when a turn begins, and one when it ends.
+//! Reads the monotonic clock and the wall clock.
 
 use nix::time::{ClockId, clock_gettime};
 use zk_core::Now;
 
-/// The current time of both clocks.
+/// Returns the current time on both clocks.
 pub fn now() -> Now {
     now_and_us().0
 }
 
-/// The same, with the clock of `Now::mono_ms` also in µs.
+/// Returns the current time on both clocks, and also the monotonic time in microseconds.
 pub fn now_and_us() -> (Now, i64) {
     let us = mono_us();
     (Now { mono_ms: us / 1000, wall_ms: millis(ClockId::CLOCK_REALTIME) }, us)
 }
 
-/// The clock of `Now::mono_ms` in µs.
+/// Returns the time in microseconds on the same clock as `Now::mono_ms`.
 pub fn mono_us() -> i64 {
     let time = read(ClockId::CLOCK_BOOTTIME);
     time.tv_sec() * 1_000_000 + time.tv_nsec() / 1000
 }
 
-/// `CLOCK_MONOTONIC` in microseconds, as the service manager wants it at a reload.
+/// Returns `CLOCK_MONOTONIC` in microseconds, which systemd requires in reload notifications.
 pub fn monotonic_us() -> i128 {
     let time = read(ClockId::CLOCK_MONOTONIC);
     i128::from(time.tv_sec()) * 1_000_000 + i128::from(time.tv_nsec()) / 1000

@@ -1,8 +1,8 @@
-//! Calendar dates in UTC. Pure arithmetic; no time zone database.
+//! Formats and parses calendar dates in UTC, without a time zone database.
 
 use zk_secure::calendar::{days_since_1970, year_month_day};
 
-/// A moment taken apart.
+/// A calendar date and time of day in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Date {
     year: i64,
@@ -17,7 +17,7 @@ const MONTHS: [&str; 12] =
 const WEEKDAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
 
 impl Date {
-    /// Takes apart a time in ms since 1970.
+    /// Converts a Unix timestamp in milliseconds.
     pub fn from_ms(wall_ms: i64) -> Date {
         let seconds = wall_ms.div_euclid(1000);
         let days = seconds.div_euclid(86_400);
@@ -31,7 +31,7 @@ impl Date {
         }
     }
 
-    /// As `java.util.Date` prints it: `Mon Jul 06 10:00:00 UTC 2026`.
+    /// Formats the date like `java.util.Date`, as in `Mon Jul 06 10:00:00 UTC 2026`.
     pub fn java(&self) -> String {
         let (hour, minute, second) = self.clock();
         let Date { year, day, .. } = self;
@@ -40,7 +40,7 @@ impl Date {
         format!("{weekday} {month} {day:02} {hour:02}:{minute:02}:{second:02} UTC {year}")
     }
 
-    /// As HTTP has it: `Mon, 06 Jul 2026 10:00:00 GMT`.
+    /// Formats the date for an HTTP header, as in `Mon, 06 Jul 2026 10:00:00 GMT`.
     pub fn http(&self) -> String {
         let (hour, minute, second) = self.clock();
         let Date { year, day, .. } = self;
@@ -49,7 +49,7 @@ impl Date {
         format!("{weekday}, {day:02} {month} {year} {hour:02}:{minute:02}:{second:02} GMT")
     }
 
-    /// `2026-07-06 10:00 UTC`.
+    /// Formats the date to the minute, as in `2026-07-06 10:00 UTC`.
     pub fn minutes(&self) -> String {
         let (hour, minute, _) = self.clock();
         let Date { year, day, .. } = self;
@@ -57,7 +57,7 @@ impl Date {
         format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02} UTC")
     }
 
-    /// `2026-07-06T10:00:00Z`.
+    /// Formats the date according to RFC 3339, as in `2026-07-06T10:00:00Z`.
     pub fn seconds(&self) -> String {
         let (hour, minute, second) = self.clock();
         let Date { year, day, .. } = self;
@@ -70,7 +70,7 @@ impl Date {
     }
 }
 
-/// Parses a time of RFC 3339, such as `2026-07-06T12:00:00.5+02:00`, into ms since 1970.
+/// Parses an RFC 3339 timestamp, such as `2026-07-06T12:00:00.5+02:00`, into Unix milliseconds.
 pub fn parse_rfc3339(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase().replace(' ', "T");
     let number = |text: &str, offset: usize, length: usize| -> Option<i64> {
@@ -85,7 +85,7 @@ pub fn parse_rfc3339(text: &str) -> Option<i64> {
         [5, 8, 11, 14, 17].map(|offset| number(local, offset, 2));
     let days = days_since_1970(number(local, 0, 4)?, month?, day?);
     let local_ms = (((days * 24 + hour?) * 60 + minute?) * 60 + second?) * 1000;
-    // This checks the separators, and that the day and the time exist.
+    // Formatting the result again validates the separators, the date and the time.
     if !Date::from_ms(local_ms).seconds().starts_with(local) {
         return None;
     }

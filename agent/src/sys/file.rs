@@ -1,4 +1,5 @@
-//! Files beyond `std`: allocation, locks, directory sync, write-back and cache hints, random bytes.
+//! Wraps file operations that `std` lacks, such as preallocation, locking, directory sync and page
+//! cache hints. It also provides random bytes and thread priorities.
 
 use std::fs::File;
 use std::io;
@@ -10,32 +11,32 @@ use std::sync::Once;
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, FcntlArg, Flock, FlockArg, OFlag, PosixFadviseAdvice, fcntl};
 
-/// An exclusive lock on a file; given back when dropped or when the process ends.
+/// An exclusive file lock that is released when it is dropped or the process exits.
 #[derive(Debug)]
 pub struct FileLock {
     lock: Flock<File>,
 }
 
 impl FileLock {
-    /// Whether the locked file still has a name. Without one it excludes nobody.
+    /// Returns whether the locked file still exists. A lock on a deleted file protects nothing.
     pub fn is_linked(&self) -> bool {
         !self.lock.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 }
 
-/// Whether an open directory certainly has no file of this name.
+/// Returns true if the open directory definitely has no entry called `name`.
 ///
-/// This is cheap enough for every write. It avoids `stat`, after which newer kernels must update the
-/// file's timestamps with the next write.
+/// This is cheap enough to call for every write. It avoids `stat`, which would force newer kernels
+/// to update the file's timestamps on the next write.
 pub fn lacks_entry(dir: &File, name: &std::ffi::OsStr) -> bool {
     let flags = nix::fcntl::AtFlags::empty();
     nix::unistd::faccessat(dir, name, nix::unistd::AccessFlags::F_OK, flags) == Err(Errno::ENOENT)
 }
 
-/// Takes the exclusive lock on a file, which is made when missing; `None` when another process holds it.
+/// Locks a file exclusively, creating it if needed. Returns `None` if it is already locked.
 ///
 /// # Errors
-/// An error of `open` and `flock`.
+/// Returns any other error from `open` or `flock`.
 pub fn try_lock(path: &Path) -> io::Result<Option<FileLock>> {
     let file = File::options().create(true).truncate(false).write(true).open(path)?;
     match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
@@ -45,17 +46,18 @@ pub fn try_lock(path: &Path) -> io::Result<Option<FileLock>> {
     }
 }
 
-/// Whether a process holds the lock on a file. False if the file cannot be read.
+/// Returns whether a process has locked the file. Returns false if the file cannot be opened.
 pub fn is_locked(path: &Path) -> bool {
     let attempt = File::open(path).map(|file| Flock::lock(file, FlockArg::LockSharedNonblock));
     matches!(attempt, Ok(Err((_, Errno::EWOULDBLOCK))))
 }
 
-/// Allocates the blocks of the first `bytes` bytes and sets the length. On a filesystem that
-/// cannot allocate ahead it does nothing: the caller writes zeros over all of it anyway.
+/// Preallocates the first `bytes` bytes of a file and extends its length.
+///
+/// Does nothing if the file system lacks support, because the caller zero-fills the file anyway.
 ///
 /// # Errors
-/// An error of `fallocate`; `StorageFull` above all.
+/// Returns any other error from `fallocate`, most commonly `StorageFull`.
 pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     let bytes = i64::try_from(bytes).map_err(|_| io::Error::from(Errno::EFBIG))?;
     match nix::fcntl::fallocate(file, FallocateFlags::empty(), 0, bytes) {
@@ -64,60 +66,60 @@ pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     }
 }
 
-/// The offset of the first block that was never written and is not in the page cache, or else the length.
-/// It moves the file's position.
+/// Returns the offset of the first block that was never written and is not in the page cache, or
+/// the file length if there is none. This changes the file position.
 ///
 /// # Errors
-/// An error of `lseek`.
+/// Returns any error from `lseek`.
 pub fn first_hole(file: &File) -> io::Result<u64> {
     Ok(nix::unistd::lseek(file, 0, nix::unistd::Whence::SeekHole)? as u64)
 }
 
-/// Asks a filesystem that copies on write (btrfs) to write this file in place, so that a write into
-/// allocated blocks needs no free space. The file must be empty. Other filesystems ignore or refuse
-/// it, so errors do not matter.
+/// Disables copy-on-write for an empty file on btrfs, so that overwriting allocated blocks needs no
+/// free space. Errors are ignored, because other file systems may reject the flag.
 pub fn write_in_place(file: &File) {
     const FS_NOCOW_FL: libc::c_int = 0x0080_0000;
-    // The kernel expects an int, but some filesystems a long, as the ioctl's number declares.
+    // The kernel expects an int, but some file systems use a long, as the ioctl number declares.
     let mut flags = [0 as libc::c_int; 2];
-    // SAFETY: the descriptor is open for the length of the call, and the buffer has the size of a long.
+    // SAFETY: the descriptor stays open during the call, and the buffer is as large as a long.
     let code = unsafe { libc::ioctl(file.as_raw_fd(), libc::FS_IOC_GETFLAGS, flags.as_mut_ptr()) };
     if code == 0 {
         flags[0] |= FS_NOCOW_FL;
-        // SAFETY: as above.
+        // SAFETY: the descriptor is still open, and the kernel only reads the same buffer.
         let _ = unsafe { libc::ioctl(file.as_raw_fd(), libc::FS_IOC_SETFLAGS, flags.as_ptr()) };
     }
 }
 
-/// Whether the error means that there is no free space: on the disk, or for this user.
+/// Returns whether the error means that the disk is full or the user's quota is exhausted.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::ENOSPC | libc::EDQUOT))
 }
 
-/// The flags that a file is open with, as `open` takes them.
+/// Returns the file's status flags, in the format that `open` uses.
 ///
 /// # Errors
-/// An error of `fcntl`.
+/// Returns any error from `fcntl`.
 pub fn flags(file: &File) -> io::Result<libc::c_int> {
     Ok(fcntl(file, FcntlArg::F_GETFL)?)
 }
 
-/// Lets a file that was opened with `O_DIRECT` go through the page cache from now on. All other
-/// flags stay.
+/// Clears `O_DIRECT`, so that further I/O uses the page cache. Other flags are unchanged.
 ///
 /// # Errors
-/// An error of `fcntl`.
+/// Returns any error from `fcntl`.
 pub fn leave_direct(file: &File) -> io::Result<()> {
     let flags = OFlag::from_bits_retain(flags(file)?) - OFlag::O_DIRECT;
     fcntl(file, FcntlArg::F_SETFL(flags))?;
     Ok(())
 }
 
-/// Makes the names in a directory durable. Some shared folders cannot (those of VirtualBox answer
-/// `EINVAL`): that is logged once, and otherwise ignored.
+/// Makes a directory's entries durable.
+///
+/// Some file systems, such as VirtualBox shared folders, do not support this. That case is logged
+/// once and otherwise ignored.
 ///
 /// # Errors
-/// An error of `open` and `fsync`.
+/// Returns any other error from `open` or `fsync`.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     static LOGGED: Once = Once::new();
     match File::open(path)?.sync_all() {
@@ -136,21 +138,22 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Starts writing the dirty pages of a range and waits for those already on their way. Promises
-/// nothing about durability: a hint, which some kernels and sandboxes do not take.
+/// Waits for any writeback in progress in a range, and then starts writing its dirty pages.
+///
+/// This does not guarantee durability, and some kernels and sandboxes do not support it.
 ///
 /// # Errors
-/// A disk error from `sync_file_range`.
+/// Returns any I/O error from `sync_file_range`.
 pub fn start_writeback(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE;
     writeback(file, offset, bytes, flags)
 }
 
-/// Writes the dirty pages of a range and waits for them. A hint as well: the drive's cache is not
-/// flushed.
+/// Writes the dirty pages in a range and waits for completion. This does not guarantee durability,
+/// because the drive's cache is not flushed.
 ///
 /// # Errors
-/// A disk error from `sync_file_range`.
+/// Returns any I/O error from `sync_file_range`.
 pub fn finish_writeback(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
         | libc::SYNC_FILE_RANGE_WRITE
@@ -161,7 +164,7 @@ pub fn finish_writeback(file: &File, offset: u64, bytes: u64) -> io::Result<()> 
 fn writeback(file: &File, offset: u64, bytes: u64, flags: libc::c_uint) -> io::Result<()> {
     let offset = i64::try_from(offset).map_err(|_| io::Error::from(Errno::EFBIG))?;
     let bytes = i64::try_from(bytes).map_err(|_| io::Error::from(Errno::EFBIG))?;
-    // SAFETY: the descriptor is open for the length of the call; no memory is passed.
+    // SAFETY: the descriptor stays open during the call, and no pointers are passed.
     let result = unsafe { libc::sync_file_range(file.as_raw_fd(), offset, bytes, flags) };
     if result == 0 {
         return Ok(());
@@ -173,49 +176,49 @@ fn writeback(file: &File, offset: u64, bytes: u64, flags: libc::c_uint) -> io::R
     }
 }
 
-/// Drops clean pages of a range from the page cache: a hint, so errors do not matter.
+/// Advises the kernel to drop the clean pages in a range from the page cache.
 pub fn drop_cache(file: &File, offset: u64, bytes: u64) {
     advise(file, offset, bytes, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
 }
 
-/// Announces that the file will be read from front to end: a hint, so errors do not matter.
+/// Advises the kernel that the file will be read sequentially.
 pub fn will_read_on(file: &File) {
     advise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_SEQUENTIAL);
 }
 
-/// Switches reading ahead off for this descriptor: a hint, so errors do not matter.
+/// Advises the kernel to disable readahead for this descriptor.
 pub fn never_read_ahead(file: &File) {
     advise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
 }
 
-/// Announces that a range will be read soon: a hint, so errors do not matter.
+/// Advises the kernel that a range will be read soon.
 pub fn will_read(file: &File, offset: u64, bytes: u64) {
     advise(file, offset, bytes, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
 }
 
 fn advise(file: &File, offset: u64, bytes: u64, advice: PosixFadviseAdvice) {
     if let (Ok(offset), Ok(bytes)) = (i64::try_from(offset), i64::try_from(bytes)) {
-        // A filesystem that ignores the hint costs memory or time, never correctness.
+        // Errors are ignored, because the advice affects only performance.
         let _ = nix::fcntl::posix_fadvise(file, offset, bytes, advice);
     }
 }
 
-/// Eight random bytes from the kernel.
+/// Returns a random number from the kernel.
 ///
 /// # Errors
-/// An error of `getrandom`.
+/// Returns any error from `getrandom`.
 pub fn random_u64() -> io::Result<u64> {
     let mut bytes = [0u8; 8];
-    // SAFETY: the buffer is ours and has the length that is passed.
+    // SAFETY: the buffer is exclusively borrowed and valid for the given length.
     let length = unsafe { libc::getrandom(bytes.as_mut_ptr().cast(), bytes.len(), 0) };
-    // getrandom(2) returns up to 256 bytes in one piece once the kernel's pool is ready.
+    // Once the entropy pool is ready, getrandom(2) never returns a short read for up to 256 bytes.
     if length == 8 { Ok(u64::from_ne_bytes(bytes)) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Random bytes from the kernel, as many as are asked for.
+/// Returns `COUNT` random bytes from the kernel.
 ///
 /// # Errors
-/// An error of `getrandom`.
+/// Returns any error from `getrandom`.
 pub fn random_bytes<const COUNT: usize>() -> io::Result<[u8; COUNT]> {
     let mut bytes = [0; COUNT];
     for part in bytes.chunks_mut(size_of::<u64>()) {
@@ -224,33 +227,33 @@ pub fn random_bytes<const COUNT: usize>() -> io::Result<[u8; COUNT]> {
     Ok(bytes)
 }
 
-/// The free space and the size of a path's filesystem, in bytes.
+/// Returns the available and total bytes of the file system that contains `path`.
 ///
 /// # Errors
-/// An error of the operating system.
+/// Returns any error from `statvfs`.
 pub fn space(path: &Path) -> io::Result<(u64, u64)> {
     let stats = nix::sys::statvfs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stats.fragment_size());
     Ok((bytes(stats.blocks_available()), bytes(stats.blocks())))
 }
 
-/// When a file was last written, in ms since 1970.
+/// Returns a file's modification time in Unix milliseconds.
 pub fn modified_ms(file: &std::fs::Metadata) -> i64 {
     file.mtime().saturating_mul(1000).saturating_add(file.mtime_nsec() / 1_000_000)
 }
 
-/// The sum of the sizes of a directory's files; 0 if it is unreadable.
+/// Returns the total size of the files in a directory, or 0 if it is unreadable.
 pub fn dir_bytes(dir: &Path) -> u64 {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.metadata().ok()).map(|meta| meta.len()).sum()
 }
 
-/// Lowers the priority of the calling thread by adding `steps` to its nice value, which stops at 19,
-/// and keeps it from preempting the thread that wakes it. Both are hints, so errors do not matter.
+/// Adds `steps` to the calling thread's nice value, up to 19, and prevents the thread from
+/// preempting the thread that wakes it. Errors are ignored, because this only affects performance.
 pub fn lower_thread_priority(steps: i32) {
-    // SAFETY: no memory is passed. On Linux each thread has its own nice value.
+    // SAFETY: no pointers are passed. On Linux, each thread has its own nice value.
     let _ = unsafe { libc::nice(steps) };
-    // SAFETY: the struct holds only numbers, for which zero is valid; the call only reads it.
+    // SAFETY: the struct contains only integers, so all zeros is valid. The call only reads it.
     let _ = unsafe { libc::sched_setscheduler(0, libc::SCHED_BATCH, &std::mem::zeroed()) };
 }
 
@@ -268,7 +271,7 @@ mod tests {
             std::fs::read_to_string("/proc/thread-self/stat").unwrap()
         });
         let stat = lowered.join().unwrap();
-        // The fields after the name begin with the third of proc(5).
+        // The first field after the process name is field 3 in proc(5).
         let fields: Vec<&str> = stat.rsplit(") ").next().unwrap().split(' ').collect();
         assert_eq!((fields[19 - 3], fields[41 - 3]), ("19", "3"), "nice and policy");
     }
@@ -284,8 +287,8 @@ mod tests {
         assert!(try_lock(&path).unwrap().is_some());
     }
 
-    /// Method: procfs has no fsync for directories, and no kernel takes a range that ends beyond all
-    /// numbers: both answer EINVAL.
+    /// Method: provoke EINVAL by syncing a procfs directory, and by passing a range whose end
+    /// overflows.
     #[test]
     fn what_a_filesystem_cannot_do_is_done_without() {
         let error = File::open("/proc/self").unwrap().sync_all().unwrap_err();

@@ -1,6 +1,6 @@
-//! The C library's heap.
+//! Releases unused heap memory.
 
-/// Returns the heap's free pages to the kernel. glibc does that by itself only at the heap's end.
+/// Returns free heap pages to the kernel. On its own, glibc only trims the top of the heap.
 pub fn trim() {
     // SAFETY: malloc_trim takes no pointer, locks each arena, and touches only free memory.
     #[cfg(target_env = "gnu")]

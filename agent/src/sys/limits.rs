@@ -1,17 +1,17 @@
-//! How many files this process may have open, and how many it has.
+//! Manages the open file limit and counts open file descriptors.
 
 use std::os::fd::AsFd;
 
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// Descriptors for which the kernel's table is made at the start, at 8 bytes each.
+/// The maximum number of descriptor table entries to preallocate. Each entry takes 8 bytes.
 const TABLE_MAX: u64 = 32_768;
 
-/// Raises the soft limit of open files to the hard one and returns the resulting limit.
+/// Raises the soft limit on open files to the hard limit, and returns the resulting limit.
 ///
-/// A server needs a descriptor for each client; the soft limit exists for programs that use
-/// `select`, which this one doesn't.
+/// The server needs a descriptor for each client. The lower soft limit only protects programs that
+/// use `select`, which this server does not.
 pub fn raise_open_files() -> u64 {
     match getrlimit(Resource::RLIMIT_NOFILE) {
         Ok((soft, hard)) if soft < hard => match setrlimit(Resource::RLIMIT_NOFILE, hard, hard) {
@@ -23,8 +23,10 @@ pub fn raise_open_files() -> u64 {
     }
 }
 
-/// Grows the kernel's descriptor table now, by duplicating `open` to a high number. With threads, each
-/// later doubling would block `accept`, and so all clients, for 10 to 20 ms. A failure costs only that.
+/// Grows the kernel's descriptor table in advance by duplicating `open` to a high number.
+///
+/// Once the process has threads, each doubling of the table blocks `accept`, and therefore all
+/// clients, for 10 to 20 ms. Errors are ignored, because the table can still grow on demand.
 pub fn grow_descriptor_table(open: impl AsFd) {
     let highest = open_files_max().min(TABLE_MAX).saturating_sub(1);
     if let Ok(copy) = fcntl(open, FcntlArg::F_DUPFD_CLOEXEC(highest as i32)) {
@@ -32,15 +34,16 @@ pub fn grow_descriptor_table(open: impl AsFd) {
     }
 }
 
-/// The soft limit of open files.
+/// Returns the soft limit on open files.
 pub fn open_files_max() -> u64 {
     getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft)
 }
 
-/// How many files are open now; 0 when `/proc` is unreadable.
+/// Returns the number of open file descriptors, or 0 if `/proc` is unreadable.
 pub fn open_files() -> u64 {
     const FD_DIRECTORY: &str = "/proc/self/fd";
-    // Since Linux 6.2 the folder's size is that number. Listing 10,000 entries takes several ms.
+    // Since Linux 6.2, the directory's size is the descriptor count. This avoids a listing, which
+    // takes several milliseconds for 10,000 entries.
     match std::fs::metadata(FD_DIRECTORY) {
         Ok(metadata) if metadata.len() > 0 => metadata.len(),
         _ => std::fs::read_dir(FD_DIRECTORY).map_or(0, |entries| entries.count() as u64),

@@ -1,24 +1,24 @@
-//! Descriptors that the service manager has opened for this process.
+//! Takes ownership of the file descriptors that the service manager passes to this process.
 
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether they were taken already.
+/// Whether the descriptors have already been taken.
 static TAKEN: AtomicBool = AtomicBool::new(false);
 
-/// Takes over what `LISTEN_FDS` announces, each descriptor with its name. Nothing the second time,
-/// and nothing when it was announced to another process.
+/// Returns the descriptors listed in `LISTEN_FDS` with their names. The result is empty after the
+/// first call, or if the descriptors are meant for another process.
 ///
 /// # Errors
-/// When the variables contradict themselves, or a descriptor is not open.
+/// Fails if the environment variables are inconsistent or a descriptor is not open.
 pub fn take() -> io::Result<Vec<(String, OwnedFd)>> {
     if TAKEN.swap(true, Ordering::SeqCst) {
         return Ok(Vec::new());
     }
     let passed = sd_notify::listen_fds_with_names()?;
-    // SAFETY: `LISTEN_PID` says that these were opened for this process, the call above has found
-    // each of them open, and they are handed out once, which `TAKEN` ensures.
+    // SAFETY: `LISTEN_PID` shows that the descriptors belong to this process, the call above
+    // checked that they are open, and `TAKEN` ensures that each gets only one owner.
     let own = passed.map(|(fd, name)| (name, unsafe { OwnedFd::from_raw_fd(fd) }));
     Ok(own.collect())
 }

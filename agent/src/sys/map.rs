@@ -1,11 +1,12 @@
-//! Read-only memory maps of files, and the SIGBUS handler that they need.
+//! Provides read-only memory-mapped files and the SIGBUS handler that they need.
 //!
-//! A map hands out copies, never references: the log writer or another process may change the file
-//! at any time, so a checksum is only valid for a copy. Pages leave the resident set after each copy.
+//! Reads return copies rather than references. The log writer or another process may change the
+//! file at any time, so a checksum is valid only for a copy. Pages are removed from the resident
+//! set after each read.
 //!
-//! Pages are faulted in with `MADV_POPULATE_READ` first, which reports a disk error or a shortened
-//! file as an error. Where that does not catch it (Linux before 5.14, or a race) the copy raises
-//! SIGBUS, and the handler ends the process with [`EXIT_IO`] and one line that names the file.
+//! Pages are first faulted in with `MADV_POPULATE_READ`, which returns an error if the disk fails
+//! or the file was truncated. Before Linux 5.14, or in a race, the copy raises SIGBUS instead. The
+//! handler then prints the file name and exits with [`EXIT_IO`].
 
 use std::fs::File;
 use std::io;
@@ -16,21 +17,21 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use memmap2::{Advice, MmapOptions, MmapRaw, UncheckedAdvice};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 
-/// `EX_IOERR`, the exit code after a SIGBUS in a map.
+/// The exit code after a SIGBUS in a mapped file (`EX_IOERR`).
 pub const EXIT_IO: i32 = 74;
-/// Maps that can exist at a time; [`Map::new`] fails beyond that.
+/// The maximum number of simultaneous mappings. Attempts to create more fail.
 const MAPS_MAX: usize = 256;
-/// Bytes that are resident for one step of a copy.
+/// The amount of data that is faulted in and copied at a time.
 const CHUNK_BYTES: usize = 1 << 20;
-/// A fault also maps cached neighbours of its page, up to a huge page away.
+/// A page fault also maps neighboring cached pages, up to one huge page away.
 const FAULT_AROUND_BYTES: usize = 2 << 20;
 
-/// An entry of the table that the handler reads. `start` is 0 while it is free; `end` is set last
-/// and cleared first.
+/// An entry in the SIGBUS handler's table of mappings. `start` is 0 while the entry is free. `end`
+/// is set last and cleared first.
 struct MappingSlot {
     start: AtomicUsize,
     end: AtomicUsize,
-    /// Address and length of the line to write.
+    /// The address and length of the error message.
     line: [AtomicUsize; 2],
 }
 
@@ -39,23 +40,23 @@ static SLOTS: [MappingSlot; MAPS_MAX] = [const {
     MappingSlot { start: AtomicUsize::new(0), end: AtomicUsize::new(0), line }
 }; MAPS_MAX];
 
-/// A read-only map of a whole file.
+/// A read-only memory mapping of an entire file.
 pub struct Map {
     raw: MmapRaw,
     slot: &'static MappingSlot,
-    /// Owns the bytes that the slot points to.
+    /// The error message, which must stay alive while the slot points to it.
     _line: String,
 }
 
 impl Map {
-    /// Maps the file with its present length; `path` is for the handler's line.
+    /// Maps the file at its current length. `path` is used only in the SIGBUS error message.
     ///
     /// # Errors
-    /// When the file cannot be mapped, or too many maps exist.
+    /// Fails if the file cannot be mapped or there are too many mappings.
     pub fn new(file: &File, path: &Path) -> io::Result<Map> {
         install_handler()?;
         let raw = MmapOptions::new().map_raw_read_only(file)?;
-        // Only a hint for readahead.
+        // This is only a readahead hint, so errors are ignored.
         let _ = raw.advise(Advice::Sequential);
 
         let start = raw.as_ptr() as usize;
@@ -72,10 +73,10 @@ impl Map {
         Ok(Map { raw, slot, _line: line })
     }
 
-    /// Fills `into` with the bytes from `offset` on.
+    /// Fills `buffer` with the bytes starting at `offset`.
     ///
     /// # Errors
-    /// When the range is not in the map, or its pages cannot be read.
+    /// Fails if the range is outside the mapping or its pages cannot be read.
     pub fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         let is_in_bounds = |start: &usize| self.raw.len().checked_sub(*start) >= Some(buffer.len());
         let start = usize::try_from(offset)
@@ -84,7 +85,7 @@ impl Map {
             .ok_or(io::ErrorKind::UnexpectedEof)?;
         for (start, chunk) in (start..).step_by(CHUNK_BYTES).zip(buffer.chunks_mut(CHUNK_BYTES)) {
             match self.raw.advise_range(Advice::PopulateRead, start, chunk.len()) {
-                // EINVAL: the kernel does not know this advice.
+                // EINVAL only means that the kernel does not support this advice.
                 Err(error) if error.raw_os_error() != Some(libc::EINVAL) => return Err(error),
                 _ => self.copy(start, chunk),
             }
@@ -96,16 +97,16 @@ impl Map {
         let end = start + buffer.len();
         let len = self.raw.len();
         assert!(end <= len, "bytes {start} to {end} of {len}");
-        // SAFETY: the range is in the map, which `into` cannot overlap. No reference to the map
-        // exists, and any bytes are valid in `into`. An unreadable page ends the process.
+        // SAFETY: the range is inside the mapping, which `buffer` cannot overlap. No reference to
+        // the mapping exists, and any bytes are valid. An unreadable page terminates the process.
         unsafe {
             self.raw.as_ptr().add(start).copy_to_nonoverlapping(buffer.as_mut_ptr(), buffer.len())
         };
 
         let from = start.saturating_sub(FAULT_AROUND_BYTES);
         let bytes = (end + FAULT_AROUND_BYTES).min(len) - from;
-        // SAFETY: the range is in the map. The pages of a shared file map stay in the page cache, so
-        // no data is lost. A failure only leaves them resident.
+        // SAFETY: the range is inside the mapping. The pages of a shared file mapping stay in the
+        // page cache, so no data is lost. A failure only leaves them resident.
         let _ = unsafe { self.raw.unchecked_advise_range(UncheckedAdvice::DontNeed, from, bytes) };
     }
 }
@@ -128,7 +129,7 @@ fn install_handler() -> nix::Result<()> {
 }
 
 extern "C" fn on_sigbus(_: libc::c_int, info: *mut libc::siginfo_t, _: *mut libc::c_void) {
-    // SAFETY: the kernel passes a valid `siginfo_t`. It has an address if a fault caused the signal.
+    // SAFETY: the kernel passes a valid `siginfo_t`, which has an address if a fault occurred.
     let address = unsafe { if (*info).si_code > 0 { (*info).si_addr() as usize } else { 0 } };
     for slot in &SLOTS {
         let start = slot.start.load(SeqCst);
@@ -138,7 +139,7 @@ extern "C" fn on_sigbus(_: libc::c_int, info: *mut libc::siginfo_t, _: *mut libc
             let line = slot.line[0].load(SeqCst);
             let bytes = slot.line[1].load(SeqCst);
             let mut stderr = libc::pollfd { fd: 2, events: libc::POLLOUT, revents: 0 };
-            // SAFETY: this thread faulted in the map, so it borrows the `Map` that owns the line.
+            // SAFETY: this thread faulted in the mapping, so it is borrowing the message's owner.
             // The poll keeps a full stderr from blocking the exit for more than a second.
             unsafe {
                 if libc::poll(&mut stderr, 1, 1000) != 0 {
@@ -148,7 +149,7 @@ extern "C" fn on_sigbus(_: libc::c_int, info: *mut libc::siginfo_t, _: *mut libc
             }
         }
     }
-    // SAFETY: no memory is passed. The signal takes its default action when the handler returns.
+    // SAFETY: no pointers are passed. The default action runs when the handler returns.
     unsafe {
         libc::signal(libc::SIGBUS, libc::SIG_DFL);
         libc::raise(libc::SIGBUS);
@@ -161,8 +162,9 @@ mod tests {
 
     use super::*;
 
-    /// Goal: a fault in a map gives the exit code and the line; any other SIGBUS kills as usual.
-    /// Method: the test runs itself as a child, which shortens a mapped file and copies from it.
+    /// Goal: a fault in a mapping prints a message and exits with code 74, while any other SIGBUS
+    /// kills the process as usual.
+    /// Method: the test runs itself as a child, which truncates a mapped file and reads from it.
     #[test]
     fn sigbus_in_a_map_is_a_disk_error() {
         if let Some(path) = std::env::var_os("ZK_TEST_MAP") {

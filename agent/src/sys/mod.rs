@@ -1,7 +1,6 @@
-//! System calls that `std` lacks: the only module of this crate with `unsafe`.
+//! Provides safe wrappers for system calls that `std` lacks.
 //!
-//! Each file wraps one thing in functions that are safe to call; nothing in here knows what it is
-//! used for.
+//! This is the only module in the crate that uses `unsafe`. The wrappers contain no server logic.
 
 pub mod file;
 pub mod map;

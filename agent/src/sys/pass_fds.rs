@@ -1,4 +1,4 @@
-//! Descriptors that wait in a pair of sockets, and a sealed file in memory.
+//! Parks file descriptors in socket pairs, and creates sealed in-memory files.
 
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut, Write};
@@ -11,20 +11,19 @@ use nix::sys::socket::{
     sendmsg, socketpair,
 };
 
-/// Descriptors in one message: the kernel's `SCM_MAX_FD`.
+/// The maximum number of descriptors in one message (the kernel's `SCM_MAX_FD`).
 const PER_MESSAGE_MAX: usize = 253;
-/// Descriptors in one pair. With the default size of its buffer it takes 278 messages.
+/// The maximum number of descriptors in one socket pair. The default buffer fits 278 messages.
 const PER_PAIR_MAX: usize = 50_000;
 
-/// Sends copies of the descriptors into pairs of sockets, and returns both ends of each pair. The
-/// copies stay open until they are received, or the last descriptor of their receiving end is
-/// closed.
+/// Sends copies of the descriptors into socket pairs, and returns both ends of each pair. The
+/// copies stay open until they are received or the receiving end is fully closed.
 ///
 /// Closing the sending end would make the receiving end hang up, and systemd before version 246
 /// discards a stored descriptor that hangs up.
 ///
 /// # Errors
-/// When the kernel refuses a pair or a message.
+/// Fails if a socket pair cannot be created or a message cannot be sent.
 pub fn park(fds: &[RawFd]) -> io::Result<Vec<OwnedFd>> {
     let mut ends = Vec::new();
     let mut first_index = 0u32;
@@ -43,10 +42,11 @@ pub fn park(fds: &[RawFd]) -> io::Result<Vec<OwnedFd>> {
     Ok(ends)
 }
 
-/// Takes the descriptors of [`park`] in their order, whatever the order of the `ends`.
+/// Retrieves the descriptors stored by [`park`] in their original order. `ends` may be in any
+/// order.
 ///
 /// # Errors
-/// When a message cannot be received, or one is missing before the last.
+/// Fails if a message cannot be received or there is a gap in the sequence.
 pub fn unpark(ends: &[OwnedFd]) -> io::Result<Vec<OwnedFd>> {
     let mut messages = Vec::new();
     for end in ends {
@@ -73,10 +73,10 @@ pub fn unpark(ends: &[OwnedFd]) -> io::Result<Vec<OwnedFd>> {
     Ok(received)
 }
 
-/// Receives one message. Returns the number of its bytes, and its descriptors.
+/// Receives one message, and returns its length and the attached descriptors.
 ///
 /// # Errors
-/// Those of `recvmsg`.
+/// Returns any error from `recvmsg`.
 pub fn receive(socket: &OwnedFd, bytes: &mut [u8]) -> io::Result<(usize, Vec<OwnedFd>)> {
     let mut control = nix::cmsg_space!([RawFd; PER_MESSAGE_MAX]);
     let mut buffers = [IoSliceMut::new(bytes)];
@@ -85,17 +85,17 @@ pub fn receive(socket: &OwnedFd, bytes: &mut [u8]) -> io::Result<(usize, Vec<Own
     let mut fds = Vec::new();
     for control in message.cmsgs()? {
         if let ControlMessageOwned::ScmRights(raw) = control {
-            // SAFETY: the kernel has opened these descriptors for this call, and nothing else knows them.
+            // SAFETY: the kernel just opened these descriptors, so they have no other owner.
             fds.extend(raw.into_iter().map(|fd| unsafe { OwnedFd::from_raw_fd(fd) }));
         }
     }
     Ok((message.bytes, fds))
 }
 
-/// A file without a name on any disk, which cannot be changed any more.
+/// Creates an anonymous in-memory file that contains `bytes` and is sealed against changes.
 ///
 /// # Errors
-/// When the kernel has no memory or no descriptor for it.
+/// Fails if the process is out of memory or file descriptors.
 pub fn sealed_file(name: &str, bytes: &[u8]) -> io::Result<File> {
     let flags = MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING;
     let mut file = File::from(memfd_create(name, flags)?);

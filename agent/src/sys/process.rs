@@ -1,23 +1,21 @@
-//! This process: the resources that it uses, and its environment.
+//! Reads this process's resource usage and modifies its environment.
 
 use std::fs;
 
 use nix::unistd::{SysconfVar, sysconf};
 
-/// What `/proc` reports; zeros where it is unreadable.
+/// The resource usage reported by `/proc`. Values that cannot be read are zero.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
-    /// Processor time of all threads, in seconds.
+    /// The CPU time of all threads, in seconds.
     pub cpu_s: f64,
-    /// Resident memory.
     pub resident_bytes: u64,
-    /// Virtual memory.
     pub virtual_bytes: u64,
-    /// When the process began, in seconds since 1970. A hardened unit hides the time of the boot.
+    /// The process start time in Unix seconds, or `None` if a hardened unit hides the boot time.
     pub started_s: Option<i64>,
 }
 
-/// The size of a page of memory.
+/// Returns the memory page size.
 pub fn page_bytes() -> u64 {
     sysconf_value(SysconfVar::PAGE_SIZE).unwrap_or(4096)
 }
@@ -26,22 +24,22 @@ fn sysconf_value(name: SysconfVar) -> Option<u64> {
     u64::try_from(sysconf(name).ok()??).ok().filter(|value| *value > 0)
 }
 
-/// Sets a variable of the environment. Returns false, and does nothing, unless this is the only thread.
+/// Sets an environment variable. Does nothing and returns false if the process has other threads.
 pub fn set_variable(name: &str, value: &str) -> bool {
     let is_single_threaded =
         fs::read_dir("/proc/self/task").is_ok_and(|threads| threads.count() == 1);
     if is_single_threaded {
-        // SAFETY: No other thread can read the environment meanwhile: the kernel lists only this one,
-        // and only this one could start another.
+        // SAFETY: no other thread can read the environment concurrently. The kernel lists only this
+        // thread, and only this thread could spawn another.
         unsafe { std::env::set_var(name, value) };
     }
     is_single_threaded
 }
 
-/// Reads it.
+/// Returns the current resource usage of this process.
 pub fn usage() -> Usage {
     let text = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The second field is the program's name, which may hold spaces. proc(5) counts from 1.
+    // Skip past field 2, the program name, which may contain spaces. Field numbers follow proc(5).
     let fields: Vec<&str> = text.rsplit(") ").next().unwrap_or("").split(' ').collect();
     let field =
         |number: usize| fields.get(number - 3).and_then(|value| value.parse().ok()).unwrap_or(0u64);

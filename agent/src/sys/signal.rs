@@ -1,4 +1,4 @@
-//! The operator's signals, as a descriptor that the loop polls: they have no handler.
+//! Receives stop and reload signals through a pollable descriptor instead of a signal handler.
 
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
@@ -6,16 +6,16 @@ use std::os::fd::{AsRawFd, RawFd};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 
-/// What a signal requests.
+/// The action that a signal requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// SIGTERM or SIGINT: stop cleanly; the second time: stop at once.
+    /// Shut down cleanly (SIGTERM or SIGINT). A second signal stops the server immediately.
     Stop,
-    /// SIGHUP: read the settings again.
+    /// Reload the settings (SIGHUP).
     Reload,
 }
 
-/// The descriptor that signals arrive on.
+/// A signalfd that receives SIGTERM, SIGINT and SIGHUP.
 pub struct Signals {
     fd: SignalFd,
     set: SigSet,
@@ -23,7 +23,8 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Blocks the signals for this thread and all that it starts later, so call it first.
+    /// Blocks the signals and opens the descriptor. Call this before spawning any threads, so that
+    /// they inherit the signal mask.
     pub fn open() -> io::Result<Signals> {
         let mut set = SigSet::empty();
         for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
@@ -34,12 +35,12 @@ impl Signals {
         Ok(Signals { fd, set, failed: false })
     }
 
-    /// Gives the signals their usual effect back, for this thread.
+    /// Unblocks the signals in this thread, which restores their default behavior.
     pub fn release(&self) {
         let _ = self.set.thread_unblock();
     }
 
-    /// The next signal that has come, if any.
+    /// Returns the request for the next pending signal, if any.
     pub fn next_request(&mut self) -> Option<Request> {
         let read = self.fd.read_signal();
         self.failed = read.is_err();
@@ -50,8 +51,8 @@ impl Signals {
         })
     }
 
-    /// Whether the last read failed. A signal may be waiting then, which the poll does not report
-    /// again.
+    /// Returns whether the last read failed. If so, a signal may still be pending, and the poll
+    /// will not report it again.
     pub fn failed(&self) -> bool {
         self.failed
     }
@@ -68,13 +69,13 @@ mod tests {
     use super::*;
     use nix::sys::signal::raise;
 
-    /// Method: the descriptor is one of a file that cannot be read.
+    /// Method: replace the signalfd with a write-only descriptor.
     #[test]
     fn a_look_that_fails_is_noticed() {
         let mut signals = Signals::open().unwrap();
         assert_eq!((signals.next_request(), signals.failed()), (None, false));
         let unreadable = std::fs::File::options().write(true).open("/dev/null").unwrap();
-        // SAFETY: both descriptors are open, and no memory is passed.
+        // SAFETY: both descriptors are open, and no pointers are passed.
         let duplicate = unsafe { libc::dup2(unreadable.as_raw_fd(), signals.fd.as_raw_fd()) };
         assert_eq!(duplicate, signals.fd.as_raw_fd());
         assert_eq!((signals.next_request(), signals.failed()), (None, true));

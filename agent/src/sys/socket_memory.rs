@@ -6,7 +6,7 @@ use std::os::fd::{AsFd, AsRawFd, RawFd};
 /// Returns the memory that the socket's unsent and unacknowledged data occupies, in bytes.
 ///
 /// # Errors
-/// When the descriptor is not an open socket, or the kernel is older than Linux 4.12.
+/// Fails if the descriptor is not an open socket, or the kernel is older than Linux 4.12.
 pub fn send_queue_bytes(socket: RawFd) -> io::Result<usize> {
     const QUEUED: usize = libc::SK_MEMINFO_WMEM_QUEUED as usize;
     let mut counters = [0u32; QUEUED + 1];
@@ -27,7 +27,7 @@ pub fn send_queue_bytes(socket: RawFd) -> io::Result<usize> {
 /// throughput. Accepted connections inherit the limit from their listener.
 ///
 /// # Errors
-/// When the socket is not a TCP socket.
+/// Fails if the socket is not a TCP socket.
 pub fn limit_unsent(socket: &impl AsFd, bytes: u32) -> io::Result<()> {
     let fd = socket.as_fd().as_raw_fd();
     let length = size_of_val(&bytes) as libc::socklen_t;

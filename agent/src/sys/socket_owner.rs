@@ -1,4 +1,4 @@
-//! Which user of this host has the other end of a TCP connection, by the kernel's sock_diag(7).
+//! Finds the local user who owns the other end of a TCP connection, using sock_diag(7).
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -7,9 +7,9 @@ use std::os::fd::AsRawFd;
 use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType};
 use nix::sys::socket::{recv, send, socket};
 
-/// The type of the request and of its answer, from `linux/sock_diag.h`.
+/// The message type of both the request and the response, from `linux/sock_diag.h`.
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
-/// `struct nlmsghdr` with `struct inet_diag_req_v2`.
+/// The combined size of `struct nlmsghdr` and `struct inet_diag_req_v2`.
 const REQUEST_BYTES: u32 = 72;
 // The offsets in a response of the message type, the error code and the `inet_diag_msg` fields.
 const TYPE_OFFSET: usize = 4;
@@ -17,20 +17,20 @@ const ERROR_OFFSET: usize = 16;
 const REMOTE_PORT_OFFSET: usize = 22;
 const USER_OFFSET: usize = 80;
 const INODE_OFFSET: usize = 84;
-/// How the kernel shows each user that is not mapped into the user namespace of this process.
+/// The UID that the kernel reports for any user who is not mapped into this user namespace.
 const OVERFLOW_USER: u32 = 65_534;
 
-/// The user who opened the socket at `theirs` that is connected to `ours`. `None` if no process in this
-/// network namespace holds such a socket.
+/// Returns the UID that owns the socket at `remote` that is connected to `local`. Returns `None` if
+/// no process in this network namespace has such a socket.
 ///
 /// # Errors
-/// When the kernel cannot be asked.
+/// Fails if the netlink query fails.
 pub fn owner(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<u32>> {
     let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
     let netlink =
         socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkSockDiag)?;
     send(netlink.as_raw_fd(), &encode_request(local, remote), MsgFlags::empty())?;
-    // The kernel has answered when the call returns.
+    // The kernel queues its response before `send` returns.
     let mut response = [0; INODE_OFFSET + 4];
     recv(netlink.as_raw_fd(), &mut response, MsgFlags::empty())?;
 
@@ -43,8 +43,8 @@ pub fn owner(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<u32>> {
         };
     }
 
-    // A listener on that port is found if the connection is gone. A closed socket has no inode, and is
-    // shown as root's.
+    // If the connection is gone, the kernel may return a listener on the same port. A closed socket
+    // has no inode and appears to belong to root.
     let is_connected = response[REMOTE_PORT_OFFSET..][..2] == local.port().to_be_bytes();
     Ok((is_connected && read_u32(INODE_OFFSET) != 0).then(|| read_u32(USER_OFFSET)))
 }
@@ -54,10 +54,10 @@ fn encode_request(local: SocketAddr, remote: SocketAddr) -> Vec<u8> {
     let mut bytes = Vec::from(REQUEST_BYTES.to_ne_bytes());
     bytes.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     bytes.extend((libc::NLM_F_REQUEST as u16).to_ne_bytes());
-    // No sequence number and no sender.
+    // The sequence number and sender ID are unused.
     bytes.extend([0; 8]);
     bytes.extend([family as u8, libc::IPPROTO_TCP as u8, 0, 0]);
-    // In any state.
+    // Match sockets in any state.
     bytes.extend([0xff; 4]);
     bytes.extend([remote, local].iter().flat_map(|end| end.port().to_be_bytes()));
     for end in [remote, local] {
@@ -66,13 +66,14 @@ fn encode_request(local: SocketAddr, remote: SocketAddr) -> Vec<u8> {
             IpAddr::V6(address) => bytes.extend(address.octets()),
         }
     }
-    // On no particular interface, and with any cookie.
+    // Match any interface and any cookie.
     bytes.extend([0; 4]);
     bytes.extend([0xff; 8]);
     bytes
 }
 
-/// Whether this process can tell a user from all others. In a user namespace it cannot for most.
+/// Returns whether `user` can be distinguished from all other users. In a user namespace, all
+/// unmapped users have the same UID.
 pub fn is_distinct(user: u32) -> bool {
     match std::fs::read_to_string("/proc/self/uid_map") {
         Ok(map) => is_distinct_in(&map, user),

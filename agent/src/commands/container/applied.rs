@@ -1,4 +1,4 @@
-//! The settings that the server will run with, for comparison with what the variables ask for.
+//! Reads the settings that the server will use, for comparison with the environment variables.
 
 use std::path::{Path, PathBuf};
 
@@ -53,7 +53,7 @@ impl AppliedSettings {
             .any(|key| self.value(key).is_some_and(|value| !value.eq_ignore_ascii_case("false")))
     }
 
-    /// Returns whether `key=value` is a protection that these settings say nothing about.
+    /// Returns whether `key=value` enables a security feature whose key is missing here.
     pub fn lacks(&self, key: &str, value: &str) -> bool {
         let Some(row) = keys::find(key) else { return false };
         row.decides == Some(Decides::Access)

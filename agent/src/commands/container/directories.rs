@@ -1,7 +1,7 @@
 //! Chooses the data directory and the transaction log directory.
 //!
-//! Every release reads `ZOO_DATA_DIR` and `ZOO_DATA_LOG_DIR`, but older ones ignored the other ways
-//! to name a directory. Those aliases therefore never take the server away from existing data.
+//! Every release reads `ZOO_DATA_DIR` and `ZOO_DATA_LOG_DIR`, but older releases ignored their
+//! aliases. An alias must therefore never switch the server away from its existing data.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,7 @@ use crate::settings::paths;
 /// Returns the data directory and the log directory.
 ///
 /// # Errors
-/// If a path is malformed, or if the server would start empty next to existing data.
+/// Fails if a path is malformed, or if the server would start empty although data exists elsewhere.
 pub fn choose(requested: &mut Asked) -> Result<[PathBuf; 2], String> {
     let data = choose_one(requested, DirectoryRole::Data, "/data")?;
     let log = choose_one(requested, DirectoryRole::Log, "/datalog")?;
@@ -74,7 +74,7 @@ pub fn choose_one(
         named
     };
 
-    // A Java option of Confluent's image would override the directory.
+    // Drop a Confluent Java option that would point the server away from its data.
     let hides_data = requested
         .settings
         .iter()
@@ -93,7 +93,8 @@ pub fn choose_one(
     }
 }
 
-/// A server that starts empty next to another image's volume would seem to have lost everything.
+/// Refuses to start with an empty data directory if another image's volume contains data. The
+/// server would otherwise appear to have lost everything.
 pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
     let has_data =
         |directory: &Path| StoredData::of(DirectoryRole::Data, directory) != StoredData::None;

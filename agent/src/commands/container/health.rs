@@ -1,4 +1,4 @@
-//! `zk-agent container health`: runs `zkctl health` against the server of this container.
+//! Implements `zk-agent container health`, which runs `zkctl health` against the local server.
 //!
 //! A TLS port may require a client certificate, so a TLS-only server is checked over its Unix
 //! socket.

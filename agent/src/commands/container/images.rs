@@ -1,7 +1,8 @@
-//! The variables that are keys of zoo.cfg, in the official image, Bitnami's and Confluent's.
+//! Maps the environment variables of the official, Bitnami and Confluent images to `zoo.cfg` keys.
 //!
-//! Some have names of their own. After `ZOO_CFG_` or `ZOOKEEPER_` any key of the table may follow, in any
-//! case and with underscores anywhere. No variable with one of the prefixes is passed over in silence.
+//! Some keys have dedicated variables. Any key can also follow the prefix `ZOO_CFG_` or
+//! `ZOOKEEPER_`, ignoring case and underscores. A variable with one of these prefixes is never
+//! ignored without a warning.
 
 use std::path::Path;
 
@@ -13,10 +14,10 @@ use crate::settings::misspelt::names_a_server;
 
 const CONFLUENT_PREFIX: &str = "ZOOKEEPER_";
 const BITNAMI_PREFIX: &str = "ZOO_CFG_";
-/// Without this key, the membership that reconfigs have made is discarded.
+/// This key must not be ignored, because that would discard a reconfigured membership.
 const RECONFIG: &str = "reconfigEnabled";
 const JAAS_FILE: &str = "java.security.auth.login.config";
-/// Java's options in Confluent's image.
+/// The variables that contain Java options in Confluent's image.
 const JAVA_OPTIONS: [&str; 2] = ["KAFKA_OPTS", "EXTRA_ARGS"];
 
 /// The official image's variables for individual keys. They override other images' variables.
@@ -47,7 +48,7 @@ const BITNAMI_KEYS: [(&str, &str); 10] = [
     ("ZOO_LOG_LEVEL", "agent.logLevel"),
 ];
 
-/// Bitnami's switches: the key, and its values for yes and for no.
+/// Bitnami's boolean variables, each with its key and the values for `yes` and `no`.
 const SWITCHES: [(&str, &str, [&str; 2]); 4] = [
     ("ZOO_ENABLE_ADMIN_SERVER", "admin.enableServer", ["true", "false"]),
     ("ZOO_RECONFIG_ENABLED", "reconfigEnabled", ["true", "false"]),
@@ -59,7 +60,7 @@ const SWITCHES: [(&str, &str, [&str; 2]); 4] = [
     ),
 ];
 
-/// Variables that are no keys, each with another name that it may have.
+/// The variables that need special handling, each with its Confluent alias.
 const ALIASES: [(&str, &str); 4] = [
     ("ZOO_SERVERS", "ZOOKEEPER_SERVERS"),
     ("ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID"),
@@ -67,15 +68,15 @@ const ALIASES: [(&str, &str); 4] = [
     ("ZOO_DATA_LOG_DIR", "ZOOKEEPER_DATA_LOG_DIR"),
 ];
 
-/// Confluent's lists, with semicolons between their entries, and the keys that they become.
+/// Confluent's semicolon-separated lists, each with the prefix of the keys that it expands to.
 const LISTS: [(&str, &str); 2] = [("ZOOKEEPER_GROUPS", "group"), ("ZOOKEEPER_WEIGHTS", "weight")];
 
-/// Variables that are read elsewhere, or that only a Java server has a use for.
+/// Variables that are read elsewhere or apply only to a Java server.
 const OTHERS: [&str; 5] =
     ["ZOO_MY_ID", "ZOO_CFG_EXTRA", "ZOO_CONF_DIR", "ZOO_LOG_DIR", "ZOO_LOG4J_PROP"];
 
-/// The images' defaults where they are not the server's: key, official image, Confluent's. Ours for
-/// purging is better than theirs.
+/// Each key with its default in the official image and in Confluent's image. The images' purge
+/// defaults are deliberately omitted in favor of zk-agent's own.
 const DEFAULTS: [(&str, &str, &str); 5] = [
     ("tickTime", "2000", "3000"),
     ("initLimit", "5", "10"),
@@ -84,31 +85,32 @@ const DEFAULTS: [(&str, &str, &str); 5] = [
     ("standaloneEnabled", "true", "true"),
 ];
 
-/// What the variables ask for.
+/// The settings that the environment variables request.
 #[derive(Debug, Default)]
 pub struct Asked {
     /// All variables, with the members and the server ID under their `ZOO_` names.
     pub variables: Variables,
     pub settings: Vec<Setting>,
-    /// The options in Confluent's variables, where no other variable of that image is given.
+    /// The Confluent Java options that are ignored because no other Confluent variable is set.
     pub unused: Vec<Setting>,
-    /// Variables with one of our prefixes that set nothing, with their values.
+    /// The names and values of the variables that have a known prefix but are not recognized.
     pub unknown: Vec<(String, String)>,
-    /// The error for an invalid `ZOO_ENABLE_ADMIN_SERVER`, which matters only if the port would open.
+    /// The error for an invalid `ZOO_ENABLE_ADMIN_SERVER`. It is fatal only if the port would open.
     pub admin_switch_error: Option<String>,
     /// Settings that the server has rejected, which are left out.
     rejected: Vec<Setting>,
     /// Warnings for the operator.
     pub remarks: Vec<String>,
-    /// A variable of Confluent's image counts.
+    /// Whether a Confluent variable is in effect, which selects that image's defaults.
     pub is_confluent: bool,
 }
 
 impl Asked {
-    /// Reads all but the variables of `secure` and `directories`, and skips the `rejected` settings.
+    /// Parses the variables, except those handled by the `secure` and `directories` modules, and
+    /// skips the `rejected` settings.
     ///
     /// # Errors
-    /// For a variable that must not be ignored and is not understood, or that contradicts another.
+    /// Fails if an essential variable is invalid or contradicts another variable.
     pub fn by(given: &Variables, rejected: &[Setting]) -> Result<Asked, String> {
         let mut variables = given.clone();
         variables.retain(|name, value| !value.trim().is_empty() && !is_service_link(name, value));
@@ -152,7 +154,7 @@ impl Asked {
             requested.take(name, value.trim())?;
         }
 
-        // Of two options with one name, Java takes the last.
+        // Java uses the last occurrence of an option, so process them in reverse order.
         for (name, options) in
             JAVA_OPTIONS.iter().rev().filter_map(|name| variables.get_key_value(*name))
         {
@@ -170,7 +172,7 @@ impl Asked {
         Ok(requested)
     }
 
-    /// The value that a variable gives to a key.
+    /// Returns the value that the variables assign to `key`.
     pub fn value_of(&self, key: &str) -> Option<&str> {
         self.settings
             .iter()
@@ -178,7 +180,7 @@ impl Asked {
             .map(|setting| setting.value.as_str())
     }
 
-    /// The defaults of the image whose variables these are.
+    /// Returns the defaults of the image whose variables are in use.
     pub fn defaults(&self) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
         let is_confluent = self.is_confluent;
         DEFAULTS.into_iter().map(move |(key, official, confluent)| {
@@ -191,10 +193,10 @@ impl Asked {
         self.remarks.push(format!("${variable} has no effect: {reason}"));
     }
 
-    /// Adds a setting of `secure`, which takes precedence over the generic variables.
+    /// Adds a setting from the `secure` module, which takes precedence over the generic variables.
     ///
     /// # Errors
-    /// If the overridden variable asks for stricter client authentication.
+    /// Fails if the overridden variable requests stricter client authentication.
     pub fn overrule(&mut self, setting: &Setting) -> Result<(), String> {
         if let Some(index) = self.settings.iter().position(|other| other.key == setting.key) {
             let other = self.settings.remove(index);
@@ -209,7 +211,7 @@ impl Asked {
         Ok(())
     }
 
-    /// Returns the setting of `key` by `variable`, if the server may start without it.
+    /// Returns the setting that `variable` made for `key`, if the server may start without it.
     pub fn dispensable(&self, variable: &str, key: &str) -> Option<Setting> {
         let is_strict =
             OFFICIAL_KEYS.iter().any(|(name, _)| *name == variable) || secure::knows(variable);
@@ -258,7 +260,8 @@ impl Asked {
         })
     }
 
-    /// Applications also use `ZOOKEEPER_SERVERS`, for their connection string.
+    /// Reads the server list. `ZOOKEEPER_SERVERS` is used only if it looks like a membership,
+    /// because applications also use it for their connection string.
     fn take_members(&mut self) -> Result<(), String> {
         const ALIAS: &str = "ZOOKEEPER_SERVERS";
         let is_member_list = |text: &str| {
@@ -310,7 +313,7 @@ impl Asked {
         self.remark(variable, reason);
     }
 
-    /// Takes a variable that has no name of its own.
+    /// Reads a generic variable, whose key is derived from its name.
     fn take(&mut self, name: &str, value: &str) -> Result<(), String> {
         if let Some((_, key)) = LISTS.iter().find(|(list, _)| *list == name) {
             for (number, entry) in (1..).zip(value.split(';')) {
@@ -320,7 +323,7 @@ impl Asked {
         }
 
         let rest = name.strip_prefix(CONFLUENT_PREFIX).or(name.strip_prefix(BITNAMI_PREFIX));
-        // The list and the directories are needed before the settings are written.
+        // Generic variables cannot set members or directories, which are needed earlier.
         let is_data =
             |key: &str| keys::find(key).is_some_and(|key| key.decides == Some(Decides::Data));
         let key = rest.and_then(key_of).filter(|key| !key.starts_with("server.") && !is_data(key));
@@ -332,7 +335,7 @@ impl Asked {
         Ok(())
     }
 
-    /// Takes `-Dname=value`. As in Apache's server, the file wins.
+    /// Reads `-Dname=value` options. As in ZooKeeper, ordinary settings take precedence over them.
     fn take_options(&mut self, variable: &str, options: &str) {
         for (name, value) in keys::defined(options).rev() {
             let key = key_in(name);
@@ -379,7 +382,7 @@ fn has_image_prefix(name: &str) -> bool {
     name.starts_with("ZOO_") || name.starts_with(CONFLUENT_PREFIX)
 }
 
-/// Whether a variable has a name of its own, or names a file with the value of such a one.
+/// Returns whether `name` is a dedicated variable or the `_FILE` form of one.
 fn is_dedicated(name: &str) -> bool {
     let plain = name.strip_suffix("_FILE").unwrap_or(name);
     OFFICIAL_KEYS.iter().chain(&BITNAMI_KEYS).any(|(variable, _)| *variable == plain)
@@ -394,9 +397,9 @@ pub fn letters(name: &str) -> String {
     name.replace(['_', '.', '-'], "").to_ascii_uppercase()
 }
 
-/// The key that a variable names after its prefix.
+/// Returns the key that corresponds to a variable name without its prefix.
 fn key_of(rest: &str) -> Option<String> {
-    // Confluent's image has the letters in this order.
+    // Confluent's image misspells OCSP as OCPS.
     let normalized = letters(rest).replace("OCPS", "OCSP");
     let (exact_keys, key_families): (Vec<_>, Vec<_>) =
         keys::all().partition(|key| key.prefix().is_none());
@@ -405,18 +408,19 @@ fn key_of(rest: &str) -> Option<String> {
         .find(|key| letters(key.name) == normalized)
         .map(|key| key.name.to_owned());
     exact.or_else(|| {
-        // `AUTH_PROVIDER_SASL` is `authProvider.sasl`.
+        // For example, `AUTH_PROVIDER_SASL` becomes `authProvider.sasl`.
         let (family, last) = rest.rsplit_once('_')?;
         let is_family = |key: &&keys::Key| letters(key.prefix().unwrap_or("")) == letters(family);
         let prefix = key_families.iter().find(is_family)?.prefix()?.trim_end_matches('.');
-        // In `SERVER_PORT` or `SUPER_USER_NAME` the last word is no number of a member or a user.
+        // Other families need a numeric suffix, so `SERVER_PORT` and `SUPER_USER_NAME` do not
+        // match.
         let allows_any_suffix = ["authProvider", "metricsProvider"].contains(&prefix);
         (allows_any_suffix || last.parse::<u32>().is_ok())
             .then(|| format!("{prefix}.{}", last.to_ascii_lowercase()))
     })
 }
 
-/// A warning for each variable that a mounted file overrides.
+/// Returns a warning for each variable that a mounted file overrides.
 pub fn beside_a_file(given: &Variables, file: &Path) -> Vec<String> {
     const STILL_APPLIED: [&str; 4] =
         ["ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "ZOO_MY_ID", "ZOO_CONF_DIR"];
@@ -445,7 +449,7 @@ mod tests {
         settings.map(|setting| format!("{}={}", setting.key, setting.value)).collect()
     }
 
-    /// Goal: each key of the table can be set by both prefixes, and no two share a name.
+    /// Goal: every key can be set with either prefix, and no two keys share a variable name.
     #[test]
     fn every_key_has_a_variable() {
         let is_plain =

@@ -1,6 +1,7 @@
 //! Checks the shell scripts that `zkServer.sh` would run from the configuration directory.
 //!
-//! The container does not run them, so it refuses to start without a protection that they set.
+//! The container does not run these scripts, so it refuses to start if it would lack a security
+//! feature that they enable.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVM
 /// Compares the scripts in `directory` with the settings, and returns a warning for each.
 ///
 /// # Errors
-/// If a script sets a protection that the server would lack.
+/// Fails if a script enables a security feature that the server would lack.
 pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>, String> {
     let mut warnings = Vec::new();
     for script in SCRIPTS.iter().map(|name| directory.join(name)).filter(|path| path.is_file()) {
@@ -51,7 +52,7 @@ pub fn check(directory: &Path, applied: &AppliedSettings) -> Result<Vec<String>,
     Ok(warnings)
 }
 
-/// Returns the words of a script without comments, quotes and the options of the client.
+/// Returns the words of a script, without comments, quotes or client-only options.
 fn server_words(script: &str) -> String {
     let mut words = Vec::new();
     let mut is_for_client = false;

@@ -1,8 +1,9 @@
-//! `ZOO_SERVERS=@FILE`: a list of servers that changes while the server runs, as in a ConfigMap.
+//! Watches the membership file named by `ZOO_SERVERS=@FILE`, such as a mounted ConfigMap.
 //!
-//! A thread does what an operator would do: it copies a new list into the settings, and reloads them.
-//! The ensemble then changes its members when that is safe. A list without this server is never
-//! copied, because the server must run, and restart, until the others have removed it.
+//! When the file changes, a background thread copies the new list into the configuration file and
+//! triggers a reload. The ensemble then changes its membership once that is safe. A list that omits
+//! this server is never copied, because the server must be able to run and restart until the other
+//! members have removed it.
 
 use std::fs;
 use std::io;
@@ -17,14 +18,14 @@ use super::{HEADING, Host, member, read, refused, servers, write_settings};
 use crate::disk::directory::provenance::MEMBERS;
 use crate::settings::load::load_bytes;
 
-/// Keeps the last member of an ensemble a member, so that others can join it again.
+/// The setting that keeps a lone member in ensemble mode, so that other servers can join it.
 const ENSEMBLE_MODE: &str = "standaloneEnabled=false";
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The thread has stopped a standalone server, which is to start again as a member.
+/// Whether the watcher has stopped a standalone server in order to restart it as a member.
 static RESTART_REQUESTED: AtomicBool = AtomicBool::new(false);
 
-/// The file that a value of `ZOO_SERVERS` names.
+/// Returns the path if a `ZOO_SERVERS` value has the form `@FILE`.
 pub(super) fn file(value: &str) -> Option<&Path> {
     value.trim().strip_prefix('@').map(Path::new)
 }
@@ -42,12 +43,12 @@ fn lines_of_settings(settings: &str) -> Vec<String> {
     settings.lines().filter(|line| member(line).is_some()).map(str::to_owned).collect()
 }
 
-/// Whether these settings are those of a member of an ensemble.
+/// Returns whether the text of a configuration file describes an ensemble member.
 pub(super) fn is_member(settings: &str) -> bool {
     lines_of_settings(settings).len() > 1 || settings.lines().any(|line| line == ENSEMBLE_MODE)
 }
 
-/// Whether a list has this server: by its id if that is known, otherwise by its host.
+/// Returns whether `list` includes this server, matching by ID if known and otherwise by host.
 fn includes_server(list: &[String], id: Option<i64>, host: &Host) -> bool {
     let mut members = list.iter().filter_map(|line| member(line));
     members.any(|member| match id {
@@ -56,12 +57,13 @@ fn includes_server(list: &[String], id: Option<i64>, host: &Host) -> bool {
     })
 }
 
-/// The id on the volume that holds these settings.
+/// Returns the server ID stored in the data directory that contains `config`.
 fn stored_id(config: &Path) -> Option<i64> {
     zk_config::membership::stored_id(config.parent()?.parent()?)
 }
 
-/// The list to start with: that of the file, or else the last one that had this server.
+/// Returns the server list to use at startup. If `file` omits this server, falls back to the list
+/// in the previously generated configuration.
 pub(super) fn at_start(
     file: &Path,
     config: &Path,
@@ -77,17 +79,19 @@ pub(super) fn at_start(
     })
 }
 
-/// Takes one step towards the list of the file. Returns the signal that the server needs for it.
+/// Moves the configuration one step toward the list in `file`. Returns the signal that makes the
+/// server apply the change, if there is one.
 fn update_config(file: &Path, config: &Path) -> Result<Option<Signal>, String> {
     let previous =
         fs::read_to_string(config).map_err(|error| format!("{}: {error}", config.display()))?;
     let old = lines_of_settings(&previous);
     let new = lines_of_file(file)?;
-    // Without lines there is a dynamic file, and reconfigs decide.
+    // A configuration without server lines uses a dynamic file, which only a reconfig changes.
     if old.is_empty() || old == new || !includes_server(&new, stored_id(config), &Host::default()) {
         return Ok(None);
     }
-    // Until an ensemble of one has stored its list, it would take the new one as in force, and wait.
+    // A single-member ensemble must store its membership first. Otherwise it would treat the new
+    // list as active and wait for a quorum.
     let stored = config.with_file_name("../zk-agent").join(MEMBERS);
     if old.len() == 1 && is_member(&previous) && !stored.exists() {
         return Ok(None);
@@ -101,7 +105,8 @@ fn update_config(file: &Path, config: &Path) -> Result<Option<Signal>, String> {
     };
     load_bytes(config, config_with(&new).as_bytes()).map_err(|refusal| refusal.to_string())?;
 
-    // A standalone server first becomes an ensemble of one, which serves while the others start.
+    // A standalone server first becomes a single-member ensemble, so that it can serve clients
+    // while the other servers start.
     let (list, signal) =
         if is_member(&previous) { (new, Signal::SIGHUP) } else { (old, Signal::SIGTERM) };
     write_settings(config, &config_with(&list))?;
@@ -129,10 +134,10 @@ fn watch_file(file: &Path, config: &Path) {
     }
 }
 
-/// Starts the thread, if `ZOO_SERVERS` names a file and `config` was made from the variables.
+/// Starts the watcher thread if `ZOO_SERVERS` names a file and `config` is a generated file.
 ///
 /// # Errors
-/// If the system refuses a thread.
+/// Fails if the thread cannot be started.
 pub fn follow_list(config: PathBuf) -> io::Result<()> {
     let value = std::env::var("ZOO_SERVERS").unwrap_or_default();
     let Some(file) = file(&value).map(Path::to_owned) else { return Ok(()) };
@@ -141,14 +146,15 @@ pub fn follow_list(config: PathBuf) -> io::Result<()> {
         return Ok(());
     }
 
-    // The thread must take no signal, and its own must wait until the server reads them.
+    // The new thread must not receive any signals. The signals that it sends must stay pending
+    // until the server reads them.
     let mut mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
     std::thread::Builder::new().name("list".into()).spawn(move || watch_file(&file, &config))?;
     mask.extend([Signal::SIGHUP, Signal::SIGTERM]);
     Ok(mask.thread_set_mask()?)
 }
 
-/// Whether the server was stopped only to start again.
+/// Returns whether the server was stopped in order to be restarted.
 pub fn restarts() -> bool {
     RESTART_REQUESTED.load(Ordering::SeqCst)
 }

@@ -1,6 +1,7 @@
-//! Refuses a start in which a variable asks for members or a protection, and has no effect.
+//! Prevents startup if a variable that configures members or security would be ignored.
 //!
-//! That happens beside a mounted zoo.cfg, and to Confluent's Java options without its other variables.
+//! This can happen when `zoo.cfg` is mounted, or when Confluent's Java options are set without any
+//! other Confluent variable.
 
 use std::path::Path;
 
@@ -11,10 +12,10 @@ use super::images::Asked;
 use super::{Setting, Variables, list, refused, secure, servers, unknown};
 use crate::settings::keys;
 
-/// Checks the settings that were written from the variables.
+/// Checks the configuration that was generated from the variables.
 ///
 /// # Errors
-/// A line for the operator.
+/// Fails if it lacks members, a directory or a security feature that a variable requests.
 pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
     let Some(applied) = AppliedSettings::of(text.as_bytes(), &requested.variables) else {
         return Ok(());
@@ -54,7 +55,7 @@ pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
 /// Checks a mounted file, which is used instead of the variables.
 ///
 /// # Errors
-/// A line for the operator.
+/// Fails if the file lacks members or a security feature that a variable requests.
 pub fn check_mounted(applied: &AppliedSettings, variables: &Variables) -> Result<(), String> {
     let refusal = |variable: &str, key: &str| {
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
@@ -97,7 +98,7 @@ pub fn check_mounted(applied: &AppliedSettings, variables: &Variables) -> Result
 /// Checks a `zoo.cfg` in a directory that the server does not read, and returns a warning for it.
 ///
 /// # Errors
-/// If the file has members or a protection that the server would lack.
+/// Fails if the file configures members or a security feature that the server would lack.
 pub fn check_unused_file(
     directory: &Path,
     applied: &AppliedSettings,

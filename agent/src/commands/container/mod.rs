@@ -1,13 +1,13 @@
-//! `zk-agent container`: the settings of a server in a container, from the variables that people know
-//! from the official ZooKeeper image, Bitnami's and Confluent's.
+//! Implements `zk-agent container`, which configures a server from the environment variables of the
+//! official, Bitnami and Confluent ZooKeeper images.
 //!
-//! Reads the environment, the files that it names, and the host's name and addresses. Writes only
-//! `conf/zoo.cfg`, password files beside it, `myid` and `run/`, all in the data directory.
-//! A `zoo.cfg` in the configuration directory overrides all variables but the id. An error about a
-//! value names its variable.
+//! It reads the environment, the files named there, and the host's name and addresses. It writes
+//! only `conf/zoo.cfg`, password files, `myid` and `run/`, all inside the data directory. A mounted
+//! `zoo.cfg` overrides every variable except the server ID. An error about a value always names the
+//! variable that supplied it.
 //!
-//! The file is rewritten at each start, so that a changed variable takes effect on an existing
-//! volume. Only a membership that reconfigs have made is kept.
+//! The file is regenerated on every startup, so that changed variables apply to an existing volume.
+//! Only a membership that resulted from a reconfig is preserved.
 
 mod variables;
 mod servers;
@@ -48,7 +48,7 @@ pub use list::{follow_list, restarts};
 pub use passwords::{adjust_environment, execute_again};
 pub use voters::await_list;
 
-/// The environment variables.
+/// Environment variable values, keyed by name.
 pub type Variables = BTreeMap<String, String>;
 
 /// The default directory of a mounted configuration file.
@@ -63,19 +63,19 @@ const GENERATED_FILE: &str = "conf/zoo.cfg";
 /// The variable for the server ID in Confluent's image.
 const CONFLUENT_ID: &str = "ZOOKEEPER_SERVER_ID";
 
-/// The first line of the settings.
+/// The first line of the generated file, which distinguishes it from a mounted file.
 const HEADING: &str = "# Made at each start from the variables ZOO_*.";
 
 /// The default client port.
 const CLIENT_PORT: u16 = 2181;
 
-/// Longest settings file of a former start that is read, in bytes.
+/// The size limit for the configuration, membership and secret files that this module reads.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// What the server is started with.
+/// The configuration that has been prepared for starting the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prepared {
-    /// The file of the settings.
+    /// The path of the configuration file.
     pub config: PathBuf,
     /// Warnings for the operator.
     pub remarks: Vec<String>,
@@ -94,16 +94,16 @@ impl Prepared {
     }
 }
 
-/// The name and the addresses of this host.
+/// The host name and addresses that are used to find this server in the membership.
 #[derive(Clone, Debug, Default)]
 pub struct Host {
     pub name: String,
-    /// Its addresses, without that of the loopback.
+    /// The host's addresses, excluding loopback addresses.
     pub addresses: Vec<std::net::IpAddr>,
 }
 
 impl Host {
-    /// Asks the kernel.
+    /// Returns the name and addresses of the local host.
     pub fn here() -> Host {
         let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
         let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
@@ -116,7 +116,7 @@ impl Host {
         Host { name, addresses }
     }
 
-    /// The number after the last dash of the name, as in the pods of a StatefulSet.
+    /// Returns the StatefulSet ordinal, which is the number after the last dash in a pod's name.
     fn ordinal(&self) -> Option<i64> {
         let label = self.name.split('.').next().unwrap_or_default();
         let (_, digits) = label.rsplit_once('-')?;
@@ -124,8 +124,7 @@ impl Host {
         if is_number { digits.parse().ok() } else { None }
     }
 
-    /// Whether a host in a server's line is this one: by its address, its name, or the first part
-    /// of that.
+    /// Returns whether `host` refers to this host, by address or by the first label of its name.
     fn is(&self, host: &str) -> bool {
         match host.parse::<std::net::IpAddr>() {
             Ok(ip) => self.addresses.contains(&ip),
@@ -152,11 +151,11 @@ impl Setting {
     }
 }
 
-/// The lines of the settings, each with the variable it comes from.
+/// The lines of the generated file, each paired with the variable that it came from.
 struct Lines(Vec<(String, String)>);
 
 impl Lines {
-    /// Adds a line as it was given.
+    /// Adds a line verbatim.
     fn add(&mut self, line: &str, variable: &str) {
         self.0.push((line.to_owned(), variable.to_owned()));
     }
@@ -172,16 +171,16 @@ impl Lines {
         format!("{HEADING}\n{}", lines.collect::<String>())
     }
 
-    /// The variable that a line of the text comes from; the first line is 1, and a comment.
+    /// Returns the variable that produced a line. Lines are numbered from 1, which is the heading.
     fn variable(&self, line: usize) -> Option<String> {
         self.0.get(line.checked_sub(2)?).map(|(_, variable)| variable.clone())
     }
 }
 
-/// A member as its line names it: id, host, and its port for clients.
+/// The ID, host and client port from a `server.N` line.
 struct Member {
     id: i64,
-    /// Empty if the line is invalid, which the settings report.
+    /// Empty if the line is invalid. The error is reported later, when the settings are loaded.
     host: String,
     client_port: Option<u16>,
 }
@@ -209,7 +208,7 @@ fn failed(path: &Path, variable: &str, error: &std::io::Error) -> String {
     refused(variable, "", &format!("{}: {error}", path.display()), remedy)
 }
 
-/// A small file, if it is there.
+/// Reads a text file. Returns `None` if it is unreadable, too large or not UTF-8.
 fn read(path: &Path) -> Option<String> {
     let length = fs::metadata(path).ok()?.len();
     if length > FILE_BYTES_MAX {
@@ -219,7 +218,7 @@ fn read(path: &Path) -> Option<String> {
     String::from_utf8(without_mark(&bytes).ok()?.to_owned()).ok()
 }
 
-/// Writes the settings file and `myid`. The error is a line for the operator.
+/// Writes the configuration file and `myid`, and checks that no essential variable is ignored.
 pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
     let directory = conf_dir(variables);
     let mounted = directory.join("zoo.cfg");
@@ -347,7 +346,8 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
     Ok(Prepared::new(config, [requested.remarks, secure.remarks].concat()))
 }
 
-/// Confluent's image opens only the ports that are named.
+/// Returns whether to open a plaintext client port. Confluent's image opens only the ports that are
+/// explicitly configured.
 fn has_plain_port(requested: &Asked) -> bool {
     let is_named = |key| requested.value_of(key).is_some();
     !requested.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
@@ -359,10 +359,10 @@ fn extra_members(requested: &Asked) -> Vec<&str> {
     extra.split_whitespace().filter(|entry| entry.starts_with("server.")).collect()
 }
 
-/// Returns why Confluent's server ID must be ignored, if it must.
+/// Returns the reason for ignoring Confluent's server ID, or `None` if the ID applies.
 ///
-/// With Confluent's member list, a mismatch remains an error. It means that an older image has
-/// ignored both variables, and has run each member as a separate standalone server.
+/// With Confluent's member list, a mismatch remains an error. It means that an older image ignored
+/// both variables and ran each member as a separate standalone server.
 fn unusable_confluent_id(given: &Variables, requested: &Asked, data: &Path) -> Option<String> {
     let id = requested.variables.get(CONFLUENT_ID)?.trim().parse::<i64>();
     let members = requested.variables.get("ZOO_SERVERS");
@@ -376,7 +376,7 @@ fn unusable_confluent_id(given: &Variables, requested: &Asked, data: &Path) -> O
     (id != stored).then(|| format!("the volume belongs to server {stored}"))
 }
 
-/// Gives a new data directory of a mounted file its `myid`, as the official image does.
+/// Creates `myid` in a new data directory when `zoo.cfg` is mounted, as the official image does.
 fn write_first_id(data: &Path, variables: &Variables) -> Result<(), String> {
     let path = data.join("myid");
     if path.exists() || data.join(AGENT_SUBDIRECTORY).exists() {
@@ -396,7 +396,7 @@ fn server_lines(list: &str) -> Result<Vec<String>, String> {
         .map_err(|error| refused("ZOO_SERVERS", "", &error.to_string(), servers::FORMAT_HINT))
 }
 
-/// Durably, because the next start may need the list in them.
+/// Writes the configuration file durably, because the next startup may need its membership.
 fn write_settings(config: &Path, text: &str) -> Result<(), String> {
     write_text(config, text).map_err(|error| failed(config, "ZOO_DATA_DIR", &error))
 }
@@ -411,7 +411,7 @@ fn write_text(path: &Path, text: &str) -> io::Result<()> {
     }
 }
 
-/// Replaces the line number in a refusal by the variable.
+/// Makes an error point to the responsible variable instead of a line in the generated file.
 fn attribute_to_variable(refusal: Refusal, lines: &Lines) -> Refusal {
     let origin = match &refusal.origin {
         Origin::File(_, line) => lines.variable(*line).map(Origin::Environment),
@@ -421,8 +421,9 @@ fn attribute_to_variable(refusal: Refusal, lines: &Lines) -> Refusal {
     Refusal { origin, ..refusal }
 }
 
-/// This server's id, from the first of: `myid` on the volume, `ZOO_MY_ID`, the only server line,
-/// the line with this host, the StatefulSet ordinal plus 1.
+/// Determines this server's ID. The sources, in order of precedence, are `myid` on the volume,
+/// `ZOO_MY_ID`, the only `server.N` line, the line for this host, and the StatefulSet ordinal plus
+/// 1.
 fn determine_id(
     given: Option<i64>,
     servers: &[String],
@@ -480,7 +481,7 @@ fn lines(
     lines.set("dataDir", &data.to_string_lossy(), "ZOO_DATA_DIR");
     lines.set("dataLogDir", &log.to_string_lossy(), "ZOO_DATA_LOG_DIR");
 
-    // A key in `ZOO_CFG_EXTRA` wins; with both lines there would be a warning.
+    // Keys in `ZOO_CFG_EXTRA` take precedence. Omit other lines for them to avoid a warning.
     let extra: Vec<&str> = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace().collect();
     let in_extra =
         |key: &str| extra.iter().rev().find_map(|entry| entry.strip_prefix(key)?.strip_prefix('='));
@@ -528,7 +529,7 @@ fn lines(
     lines
 }
 
-/// The keys of the previous settings file that hold the membership made by reconfigs, with their values.
+/// Returns the settings from the previous file that preserve a reconfigured membership.
 fn kept_members(previous: Option<&str>) -> Option<Vec<(&'static str, String)>> {
     let previous = Document::parse(previous?.as_bytes()).ok()?;
     let dynamic_file = previous.path("dynamicConfigFile")?;

@@ -1,4 +1,4 @@
-//! Explains how to make a volume of another user writable.
+//! Detects volumes that belong to another user, and explains how to make them writable.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -10,7 +10,7 @@ use zk_config::stored_data::AGENT_SUBDIRECTORY;
 /// Checks that the server may create its files in a data or log directory.
 ///
 /// # Errors
-/// A message with the owner and the remedy.
+/// Fails if another user owns the directory and the server cannot write to it.
 pub fn check(directory: &Path) -> Result<(), String> {
     let files = directory.join(AGENT_SUBDIRECTORY);
     let Some(existing) = files.ancestors().find(|ancestor| ancestor.exists()) else {
@@ -52,7 +52,7 @@ fn remedy_for(path: &Path, owner: UserAndGroup, server: UserAndGroup) -> Option<
         path.display(),
         owner.user
     );
-    // Running the server as root would drop a protection.
+    // Never suggest running the server as root.
     if owner.user == 0 {
         return Some(chown);
     }

@@ -1,7 +1,8 @@
-//! Executes the server again in order to change its environment.
+//! Re-executes the server to change its environment.
 //!
-//! Its user can read the initial environment of a process, so variables with passwords are removed
-//! once the settings are written. A TLS-only server also gets a runtime directory this way.
+//! Other processes of the same user can read a process's initial environment, so variables that
+//! contain passwords are removed once the configuration is written. A TLS-only server also gets its
+//! runtime directory this way.
 
 use std::io::Error;
 use std::os::unix::process::CommandExt;
@@ -13,8 +14,8 @@ use zk_wire::properties::is_secret;
 use super::health::RUNTIME_DIRECTORY;
 use super::{Prepared, Variables};
 
-/// Executes this program again if its environment has to change. Returns `None` if it does not, or
-/// the error of `exec`.
+/// Re-executes this program if its environment has to change. Returns `None` if no change is
+/// needed, or the error if `exec` fails.
 pub fn adjust_environment(variables: &Variables, prepared: &Prepared) -> Option<Error> {
     let names = secrets(variables);
     if names.is_empty() && prepared.runtime_directory.is_none() {
@@ -33,7 +34,7 @@ pub fn adjust_environment(variables: &Variables, prepared: &Prepared) -> Option<
     Some(command.exec())
 }
 
-/// Replaces this process by a server with `config`.
+/// Replaces this process with a server that uses `config`. Returns only if that fails.
 pub fn execute_again(config: &Path) -> Error {
     match server_command(config) {
         Ok(mut command) => command.exec(),
@@ -42,15 +43,15 @@ pub fn execute_again(config: &Path) -> Error {
 }
 
 fn server_command(config: &Path) -> Result<Command, Error> {
-    // Use the real path: the kernel names a process after its last part.
+    // Use the resolved path, because the kernel names the process after the last path component.
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("--config").arg(config);
     Ok(command)
 }
 
-/// The variables of the container that hold a password, by their name or as a line of the settings.
+/// Returns the names of the variables whose name or value suggests that they contain a password.
 fn secrets(variables: &Variables) -> Vec<&str> {
-    // The path of a list may well have the word "secret" in it.
+    // `ZOO_SERVERS` is exempt, because the path of a membership file may contain the word "secret".
     let is_image_variable =
         |name: &str| name.starts_with("ZOO") || ["KAFKA_OPTS", "EXTRA_ARGS"].contains(&name);
     let candidates =
@@ -73,7 +74,7 @@ mod tests {
             ("JVMFLAGS", "-Dzookeeper.ssl.keyStore.password=x"),
         ];
         let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        // The last one is read by the server itself.
+        // `JVMFLAGS` must be kept, because the server itself reads it.
         assert_eq!(secrets(&given.into()), ["ZOO_CFG_EXTRA", "ZOO_SERVER_PASSWORDS"]);
     }
 }

@@ -1,8 +1,7 @@
-//! Translates the variables of Bitnami's image into settings: TLS and SASL, for clients and
-//! between servers.
+//! Translates Bitnami's TLS and SASL variables into settings for client and peer connections.
 //!
-//! No password is written into the settings. Each has a file beside them that only the server's
-//! user may read, or stays in the file that a variable names.
+//! Passwords are never written to the configuration file. Each password either stays in the file
+//! that its variable names, or goes into a separate file that only the server's user can read.
 
 use std::fs;
 use std::io::{ErrorKind, Write};
@@ -20,7 +19,7 @@ const TRUST_STORE: &str = "ZOO_TLS_CLIENT_TRUSTSTORE_FILE";
 const TRUST_PASSWORD: &str = "ZOO_TLS_CLIENT_TRUSTSTORE_PASSWORD";
 pub const PEER_TLS: &str = "ZOO_TLS_QUORUM_ENABLE";
 const PEER_AUTH: &str = "ZOO_TLS_QUORUM_CLIENT_AUTH";
-/// The variables of a key store and a trust store, each with that of its password.
+/// The variables for the key store and the trust store, each followed by its password variable.
 const STORES: [&str; 4] = [KEY_STORE, KEY_PASSWORD, TRUST_STORE, TRUST_PASSWORD];
 const PEER_STORES: [&str; 4] = [
     "ZOO_TLS_QUORUM_KEYSTORE_FILE",
@@ -46,7 +45,7 @@ const DETAILS: [(&str, &[&str]); 4] = [
     (QUORUM, &[OWN_USER, OWN_PASSWORD, QUORUM_USERS, QUORUM_PASSWORDS]),
 ];
 
-/// Each switch, with the keys of which a mounted file must set one.
+/// Each switch, with the keys that enable the same feature. A mounted file must set one of them.
 pub const SWITCHED_KEYS: [(&str, &[&str]); 4] = [
     (TLS, &["secureClientPort", "client.portUnification"]),
     (PEER_TLS, &["sslQuorum", "portUnification"]),
@@ -54,8 +53,8 @@ pub const SWITCHED_KEYS: [(&str, &[&str]); 4] = [
     (QUORUM, &["quorum.auth.enableSasl"]),
 ];
 
-/// Variables that are ignored: the type of a store is detected from its content, and the user
-/// belongs to the image's own client.
+/// Variables that are ignored. Store types are detected from the file contents, and the client
+/// credentials are only for the image's own client.
 const UNUSED: [&str; 6] = [
     "ZOO_TLS_QUORUM_KEYSTORE_TYPE",
     "ZOO_TLS_QUORUM_TRUSTSTORE_TYPE",
@@ -65,7 +64,7 @@ const UNUSED: [&str; 6] = [
     "ZOO_CLIENT_PASSWORD",
 ];
 
-/// The files with passwords, beside the settings; those of stores by their keys.
+/// The name of the password file for each key store or trust store password setting.
 const STORE_SECRETS: [(&str, &str); 6] = [
     ("ssl.keyStore.password", "tls-keystore-password"),
     ("ssl.trustStore.password", "tls-truststore-password"),
@@ -77,10 +76,10 @@ const STORE_SECRETS: [(&str, &str); 6] = [
 const USERS_SECRET: &str = "sasl-users";
 const QUORUM_SECRET: &str = "quorum-jaas";
 
-/// The port for TLS of Bitnami's image.
+/// The default TLS port in Bitnami's image.
 const DEFAULT_TLS_PORT: &str = "3181";
 
-/// Whether a variable is one of these, or names a file with the value of one.
+/// Returns whether this module handles the variable `name`, which may be in its `_FILE` form.
 pub fn knows(name: &str) -> bool {
     let is_known = |name: &str| {
         UNUSED.contains(&name)
@@ -89,20 +88,20 @@ pub fn knows(name: &str) -> bool {
     is_known(name) || name.strip_suffix("_FILE").is_some_and(is_known)
 }
 
-/// The settings that the variables give.
+/// The TLS and SASL settings derived from the variables.
 #[derive(Default)]
 pub struct Secure {
     pub settings: Vec<Setting>,
     /// Warnings for the operator.
     pub remarks: Vec<String>,
-    /// Files beside the settings, and what they hold.
+    /// The names and contents of the password files to write.
     secrets: Vec<(&'static str, String)>,
 }
 
-/// Reads the variables. `conf`: the folder of the settings.
+/// Reads the TLS and SASL variables. `conf` is the directory of the configuration file.
 ///
 /// # Errors
-/// A line for the operator when something is missing or contradicts itself. It shows no password.
+/// Fails if a variable is missing or inconsistent. The message never contains a password.
 pub fn from(variables: &Variables, conf: &Path) -> Result<Secure, String> {
     let mut secure = Secure::default();
     for (switch, details) in DETAILS {
@@ -126,7 +125,8 @@ fn forbids_anonymous(variables: &Variables) -> Result<bool, String> {
     Ok(value(variables, ANONYMOUS)?.is_some() && !is_on(variables, ANONYMOUS)?)
 }
 
-/// The variable that requires a login, and whether the settings may overrule it.
+/// Returns the variable that makes authentication mandatory, if any, and whether the configuration
+/// file may override it.
 pub fn requires_login(variables: &Variables) -> Result<Option<(&'static str, bool)>, String> {
     let is_strict = forbids_anonymous(variables)?;
     let has_sasl = is_on(variables, SASL)?;
@@ -194,7 +194,7 @@ impl Secure {
         Ok(())
     }
 
-    /// Moves the passwords of stores from `settings` into files.
+    /// Replaces the key store and trust store passwords in `settings` with paths to password files.
     pub fn hide_passwords(&mut self, settings: &mut [Setting], conf: &Path) {
         for setting in settings {
             if let Some((_, name)) = STORE_SECRETS.iter().find(|(key, _)| *key == setting.key) {
@@ -212,13 +212,13 @@ impl Secure {
         let provider = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
         self.add("authProvider.1", provider, SASL);
         self.add("sasl.users", &conf.join(USERS_SECRET).to_string_lossy(), USERS);
-        // Bitnami's image protects the root with ACLs after the first start. Without those every
-        // client could change everything, so all clients must authenticate.
+        // Bitnami's image protects the root znode with ACLs after its first startup. Without those
+        // ACLs, any client could change anything, so require all clients to authenticate instead.
         self.add("sessionRequireClientSASLAuth", "true", SASL);
         Ok(())
     }
 
-    /// Each server authenticates, and requires that of all others.
+    /// Configures SASL between servers, and makes it mandatory in both directions.
     fn add_quorum(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
         let required = |name, description: &str| {
             let remedy = format!("give {description} by which this server joins the others");
@@ -261,10 +261,10 @@ impl Secure {
         Ok(())
     }
 
-    /// Writes the files with passwords, and removes those of a former start.
+    /// Writes the password files, after removing any from a previous startup.
     ///
     /// # Errors
-    /// A line for the operator when the folder cannot be written to.
+    /// Fails if the directory is not writable.
     pub fn write(&self, conf: &Path) -> Result<(), String> {
         forget(conf)?;
         for (name, text) in &self.secrets {
@@ -276,10 +276,10 @@ impl Secure {
     }
 }
 
-/// Removes the files with passwords.
+/// Removes the password files.
 ///
 /// # Errors
-/// A line for the operator when a file cannot be removed.
+/// Fails if an existing file cannot be removed.
 pub fn forget(conf: &Path) -> Result<(), String> {
     let names = STORE_SECRETS.iter().map(|(_, name)| *name).chain([USERS_SECRET, QUORUM_SECRET]);
     for path in names.map(|name| conf.join(name)) {
@@ -293,9 +293,9 @@ pub fn forget(conf: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// How a variable was given.
+/// The source of a variable's value.
 enum Given<'a> {
-    /// In this file, by the variable with `_FILE` at its end, which wins as in the image.
+    /// The file named by the variable's `_FILE` form, which takes precedence as in Bitnami's image.
     File(PathBuf),
     Text(&'a str),
 }
@@ -306,8 +306,8 @@ fn file_or_text<'a>(variables: &'a Variables, name: &str) -> Option<Given<'a>> {
     file.or_else(|| get(name).map(Given::Text))
 }
 
-/// Users with their passwords, from two lists between commas, semicolons or blanks. `who`: "client"
-/// or "server".
+/// Pairs the users and passwords from two variables, whose entries are separated by commas,
+/// semicolons or whitespace. `role` is "client" or "server", and appears in error messages.
 fn users(
     variables: &Variables,
     [users_variable, passwords_variable]: [&str; 2],
@@ -349,7 +349,7 @@ fn quoted(word: &str) -> String {
     format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
-/// The value of a variable, without blanks around it.
+/// Returns the trimmed value of a variable or its `_FILE` form, or `None` if it is unset or empty.
 pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String> {
     let text = match file_or_text(variables, name) {
         None => return Ok(None),
@@ -363,7 +363,8 @@ pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String
     Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
 }
 
-/// Whether a switch is on. A typo must not leave a server without protection.
+/// Returns whether a switch is on. An unrecognized value is an error, so that a typo cannot disable
+/// a security feature.
 pub fn is_on(variables: &Variables, name: &str) -> Result<bool, String> {
     let text = value(variables, name)?.unwrap_or_default();
     parse_switch(&text).ok_or_else(|| refused(name, &text, "neither yes nor no", "give yes or no"))
@@ -456,7 +457,7 @@ mod tests {
         let given = [(SASL, "yes"), (USERS, "ann, bob"), ("ZOO_SERVER_PASSWORDS_FILE", &file)];
         let secure = from(&variables(&given), conf).unwrap();
         let kept = conf.join(USERS_SECRET);
-        // A file of an earlier start may be readable by others.
+        // A file left by an earlier startup may be readable by other users.
         fs::write(&kept, "old").unwrap();
         secure.write(conf).unwrap();
         assert_eq!(fs::read_to_string(&kept).unwrap(), "ann:one\nbob:two\n");

@@ -7,17 +7,17 @@
 //! zk1 zk2                                                     IDs by position, default ports
 //! ```
 //!
-//! Blanks, commas or semicolons separate the entries. An entry in none of these forms is refused.
+//! Entries are separated by whitespace, commas or semicolons. Any other format is rejected.
 
 use std::fmt;
 
 use crate::settings::hosts::odd_character;
 use crate::settings::misspelt::names_a_server;
 
-/// The usual quorum and election ports.
+/// The default quorum and election ports.
 const DEFAULT_PORTS: &str = "2888:3888";
 
-/// One entry: the number that it names, if it does, and what follows `server.N=`.
+/// A server's explicit ID, if any, and the text that follows `server.N=`.
 type ServerEntry = (Option<i64>, String);
 
 /// The suggested fix for an invalid entry.
@@ -36,10 +36,10 @@ impl fmt::Display for InvalidServerEntry {
     }
 }
 
-/// The lines `server.N=..` that a list means.
+/// Converts a server list to `server.N=...` lines.
 ///
 /// # Errors
-/// The invalid entry, the reason and the remedy.
+/// Fails if an entry is malformed, or if only some entries have an ID.
 pub fn lines(list: &str) -> Result<Vec<String>, InvalidServerEntry> {
     let mut entries: Vec<ServerEntry> = Vec::new();
     for text in split(list) {
@@ -64,7 +64,7 @@ pub fn lines(list: &str) -> Result<Vec<String>, InvalidServerEntry> {
     Ok(lines.collect())
 }
 
-/// Splits a list. A semicolon separates entries, or precedes a client port.
+/// Splits a list into entries. A semicolon either separates entries or precedes a client port.
 fn split(list: &str) -> Vec<String> {
     let mut entries: Vec<String> = Vec::new();
     for word in list.split(|c: char| c.is_whitespace() || c == ',').filter(|word| !word.is_empty())
@@ -83,7 +83,7 @@ fn split(list: &str) -> Vec<String> {
     trimmed.filter(|entry| !entry.is_empty()).collect()
 }
 
-/// `2181`, or `host:2181`.
+/// Returns whether `part` has the form `2181` or `host:2181`.
 fn is_client_port(part: &str) -> bool {
     let (host, port) = part.rsplit_once(':').unwrap_or(("", part));
     let bracketed = host.starts_with('[') && host.ends_with(']');
@@ -93,7 +93,7 @@ fn is_client_port(part: &str) -> bool {
 fn parse_entry(text: &str) -> Option<ServerEntry> {
     if let Some(rest) = text.strip_prefix("server.") {
         let (id, address) = rest.split_once('=')?;
-        // The settings check the address, and their refusal names the variable too.
+        // The address is validated when the settings are loaded.
         return Some((Some(id.trim().parse().ok()?), address.to_owned()));
     }
     if let Some((address, id)) = text.rsplit_once("::")

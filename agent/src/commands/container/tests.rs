@@ -1,4 +1,4 @@
-//! Variables become settings on a volume.
+//! Tests how environment variables are turned into configuration files on a volume.
 
 use zk_config::stored_data::DirectoryRole;
 
@@ -173,8 +173,8 @@ fn other_images_variables_are_understood_or_refused() {
     assert!(volume.settings().contains("\nserver.2=zk2:2888:3888\n"), "{}", volume.settings());
 }
 
-/// Goal: users and their passwords become settings that the server takes, and a refusal names the
-/// variable and leaves no password on the volume.
+/// Goal: the user and password variables produce valid settings. If the settings are rejected, the
+/// error names the variable and no password is left on the volume.
 #[test]
 fn clients_authenticate_by_users_of_variables() {
     let volume = TestVolume::new();
@@ -317,8 +317,8 @@ fn members_outlive_a_start_only_by_reconfig() {
     assert!(volume.settings().contains("server.3="));
 }
 
-/// Goal: a pod that the list does not name never takes another one's id, and one that is being removed
-/// can still start.
+/// Goal: a pod that is missing from the list never takes another pod's ID, and a pod that is being
+/// removed can still start.
 #[test]
 fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
     let stays = TestVolume::new();

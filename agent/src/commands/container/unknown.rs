@@ -1,7 +1,8 @@
-//! Decides whether an unknown variable stops the container.
+//! Decides whether an unknown variable should prevent the container from starting.
 //!
 //! Servers often share their environment with applications, so a suggestive name is not enough. The
-//! variable must ask for members, a directory or a protection that the server would otherwise lack.
+//! variable must request members, a directory or a security feature that the server would otherwise
+//! lack.
 
 use std::path::Path;
 
@@ -26,7 +27,7 @@ const RELAXING_WORDS: &str = "SKIP ALLOW DISABLE DISABLED INSECURE NO DEBUG";
 /// Checks the unknown variables. `is_mounted` means that the settings come from a mounted file.
 ///
 /// # Errors
-/// A message that names the variable, but not its value.
+/// Fails if a variable cannot safely be ignored. The message never includes its value.
 pub fn check(requested: &Asked, applied: &AppliedSettings, is_mounted: bool) -> Result<(), String> {
     let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
     let is_new = StoredData::of(DirectoryRole::Data, data_dir) == StoredData::None;
@@ -71,7 +72,8 @@ struct UnknownVariable<'a> {
 }
 
 impl UnknownVariable<'_> {
-    /// Returns an important variable that is not set, has almost this name, and takes such a value.
+    /// Returns the essential variable that this one is probably a misspelling of. That variable
+    /// must be unset, have almost the same name, and accept this value.
     fn misspells(&self, requested: &Asked) -> Option<&'static str> {
         let candidates = [
             ("ZOO_ENABLE_AUTH", self.is_on()),
@@ -90,7 +92,8 @@ impl UnknownVariable<'_> {
         })
     }
 
-    /// A connection string is suspicious only for a new server, which may be one of its hosts.
+    /// Returns whether the variable seems to list ensemble members. A connection string qualifies
+    /// only if this server is new, because it may be one of the listed hosts.
     fn names_an_ensemble(&self, is_new: bool) -> bool {
         let is_server_line = self.name.to_ascii_uppercase().starts_with("ZOO_CFG_SERVER_");
         (is_server_line || self.has_word(MEMBER_WORDS))
@@ -103,7 +106,7 @@ impl UnknownVariable<'_> {
         (is_lost("dataDir") || is_lost("dataLogDir")) && self.has_word("DATADIR DATALOGDIR")
     }
 
-    /// Returns the key of a protection that this variable asks for and the server does not have.
+    /// Returns the key of a security feature that this variable requests but the server lacks.
     fn missing_protection(&self, applied: &AppliedSettings) -> Option<&'static str> {
         if self.as_switch() == Some(false) {
             return None;
@@ -124,7 +127,7 @@ impl UnknownVariable<'_> {
             let key = if switch == secure::PEER_TLS { "ssl.quorum.crlFile" } else { "ssl.crlFile" };
             return applied.lacks(key, self.value).then_some(key);
         }
-        // The value of such a variable may be a scheme instead of yes.
+        // A variable that requires authentication may be set to a scheme name instead of `yes`.
         let is_required = self.has_word(REQUIRING_WORDS) || self.resembles(secure::SASL);
         if !(self.is_on() || is_required) || self.has_word(RELAXING_WORDS) {
             return None;
@@ -149,7 +152,7 @@ impl UnknownVariable<'_> {
         self.as_switch() == Some(true)
     }
 
-    /// Other programs accept more words for a switch than the known variables do.
+    /// Parses the value as a boolean, also accepting the words that other programs use.
     fn as_switch(&self) -> Option<bool> {
         match self.value.to_ascii_lowercase().as_str() {
             "enable" | "enabled" | "required" => Some(true),

@@ -1,6 +1,7 @@
 //! Recognizes Kubernetes service links, and reads the server ID.
 
-/// Kubernetes makes such variables for each Service, also for one named zoo or zookeeper.
+/// Returns whether Kubernetes generated the variable for a Service. For a Service named `zoo` or
+/// `zookeeper`, these variables look like settings.
 pub fn is_service_link(name: &str, value: &str) -> bool {
     let words: Vec<&str> = name.split('_').collect();
     let is_port = |words: &[&str]| {
@@ -12,10 +13,10 @@ pub fn is_service_link(name: &str, value: &str) -> bool {
         || words.windows(3).any(is_port)
 }
 
-/// This server's number, by the official image's variable or that of others.
+/// Parses the server ID from the values of `ZOO_MY_ID` and `ZOO_SERVER_ID`.
 ///
 /// # Errors
-/// When it is no number, or both are given and differ.
+/// Fails if a value is not a whole number, or if both are set and differ.
 pub fn id(official: Option<&str>, other: Option<&str>) -> Result<Option<i64>, String> {
     const REMEDY: &str = "give the N of this server's server.N";
     let parse = |name: &str, text: Option<&str>| match text {

@@ -14,7 +14,7 @@ pub const LAYOUTS: [[&str; 3]; 2] = [
     ["/bitnami", "/bitnami/zookeeper/data", "/bitnami/zookeeper/data"],
 ];
 
-/// The directories of another image that are on a volume.
+/// The data and log directories of another image, if they are on mounted volumes.
 pub struct MountedVolumes {
     data: Option<PathBuf>,
     log: Option<PathBuf>,
@@ -40,10 +40,11 @@ impl MountedVolumes {
             .max_by_key(|volumes| volumes.data.as_deref().map(stored))
     }
 
-    /// Replaces the directories that are neither configured nor in use, and warns of unused volumes.
+    /// Uses the volumes for any directory that is neither configured nor already in use, and warns
+    /// about unused volumes.
     ///
     /// # Errors
-    /// If only one of two necessary volumes is mounted.
+    /// Fails if only one of two required volumes is mounted.
     pub fn apply(
         &self,
         requested: &mut Asked,
@@ -97,7 +98,7 @@ impl MountedVolumes {
     }
 }
 
-/// Warns of a directory that the image provides as a mount point, if nothing is mounted there.
+/// Returns a warning if `directory` is meant to be a mount point but is not on a volume.
 pub fn missing_volume_warning(directory: &Path) -> Option<String> {
     lacks_volume(directory, &read_mountinfo()?).then(|| {
         format!(

@@ -1,7 +1,8 @@
-//! `zk-agent container await-list`: waits until the ensemble has as many voters as `ZOO_SERVERS`.
+//! Implements `zk-agent container await-list`, which waits until the ensemble has as many voters as
+//! `ZOO_SERVERS` lists.
 //!
-//! The chart's hooks run it, before pods are removed and after pods were added. It asks by `mntr`,
-//! which needs no login, and changes nothing. The caller limits its time.
+//! The Helm chart's hooks run it before removing pods and after adding them. It only sends `mntr`,
+//! which needs no authentication. The caller is responsible for the timeout.
 
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -12,14 +13,15 @@ use super::{CLIENT_PORT, member, server_lines};
 const TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Looks in a row that must agree: a server may just be taking the list before this one.
+/// The number of consecutive polls that must succeed, because a server may still be applying an
+/// earlier membership change.
 const CONSECUTIVE_POLLS: usize = 3;
 
-/// Returns when the list is in force. With `leaving`, the first host that is about to be removed, it
-/// returns as soon as no voter would be removed.
+/// Waits until `list` is the active membership. If `leaving` names the first host that is about to
+/// be removed, waits only until the removal would not affect any voter.
 ///
 /// # Errors
-/// If the list is malformed.
+/// Fails if the list is empty or malformed.
 pub fn await_list(list: &str, leaving: Option<&str>, report: fn(&str)) -> Result<(), String> {
     let lines = server_lines(list)?;
     if lines.is_empty() {
@@ -47,7 +49,8 @@ pub fn await_list(list: &str, leaving: Option<&str>, report: fn(&str)) -> Result
     Ok(())
 }
 
-/// False only if a name server denies the name, not if none answers. std has only a text for that.
+/// Returns false only if DNS reports that the name does not exist, and not if DNS is unreachable.
+/// The standard library exposes this distinction only in the error text.
 fn may_exist(host: &str) -> bool {
     !(host, 0).to_socket_addrs().is_err_and(|error| error.to_string().ends_with("not known"))
 }
@@ -56,12 +59,12 @@ fn is_done(voters: &[Option<usize>], leaving_exists: Option<bool>) -> bool {
     match (leaving_exists, voters.iter().flatten().max()) {
         (None, _) => voters.iter().all(|count| *count == Some(voters.len())),
         (Some(_), Some(highest)) => *highest <= voters.len(),
-        // An ensemble that is down must take a rollback, unless that removes a server.
+        // An ensemble that is down must allow a rollback, unless that would remove a server.
         (Some(exists), None) => !exists,
     }
 }
 
-/// The number of voters that the server of a line reports, if it serves.
+/// Returns the voter count reported by the server in a `server.N` line, if it is serving.
 fn voters_at(line: &str) -> Option<usize> {
     let member = member(line)?;
     let mut addresses =

@@ -1,9 +1,12 @@
-//! Goal: after a power cut the log holds everything that was acknowledged, in order, and nothing
-//! that was not written; and no flipped bit changes that in silence.
-//! Method: the real writer fills a small segment; its file is taken when a sync has returned and
-//! again after one more batch. The sectors that differ are what a power cut may lose, in any subset:
-//! each of them is put together and scanned, for longer batches each subset of pages and many of
-//! sectors. Then every bit of an image is flipped.
+//! Tests log recovery after power failures and bit flips.
+//!
+//! Goal: after a power failure, the log contains every acknowledged transaction in order, and
+//! nothing that was never written. No bit flip can violate this undetected.
+//!
+//! Method: the real writer fills a small segment, which is copied after one sync and again after
+//! the next batch. A power failure may lose any subset of the sectors that differ, so each subset
+//! is reconstructed and scanned. Longer batches use subsets of pages and random subsets of sectors.
+//! Finally, the bits of a segment are flipped one at a time.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -23,23 +26,24 @@ use crate::disk::testing::{Log, txn};
 use crate::search_size::search_size;
 
 const PAGE: usize = 4096;
-/// What a disk writes wholly or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR: usize = 512;
 
-/// A batch: the first and the last zxid, and how long each txn is.
+/// A batch's first and last zxid, and a function that returns each transaction's size.
 type BatchSpec = (i64, i64, fn(i64) -> usize);
 
-/// Txns by zxid.
+/// A list of transactions with their zxids.
 type TxnList = Vec<(i64, Vec<u8>)>;
 
-/// Runs the writer over a new segment of `size` bytes; the file after each batch, and at the end.
+/// Writes the batches to a new segment of `size` bytes. Returns the file's contents at the
+/// beginning, after each batch, and after closing the log.
 fn write_new_segment(size: u64, batches: &[BatchSpec]) -> Vec<Vec<u8>> {
     let test = tempfile::tempdir().unwrap();
     let segment = segment_dir(&test).make(1, size, &Default::default()).unwrap();
     record_images(&test, (segment.path, segment.header), batches)
 }
 
-/// As [`write`], in a recycled segment that is full of old records.
+/// Works like `write_new_segment`, but uses a recycled segment that is full of old records.
 fn write_recycled_segment(size: u64, batches: &[BatchSpec]) -> Vec<Vec<u8>> {
     let test = tempfile::tempdir().unwrap();
     let segment = segment_dir(&test).make(1, size, &Default::default()).unwrap();
@@ -88,7 +92,7 @@ fn record_images(
     images
 }
 
-/// What a scan finds: the txns in order and where the log ends.
+/// Scans a segment image, and returns its transactions and the position where the log ends.
 fn scan(image: &Vec<u8>) -> Result<(TxnList, Outcome), String> {
     let header = Header::read(image).unwrap().map_err(|error| error.to_string())?;
     let part = Part { path: Path::new("log"), header, source: image };
@@ -104,7 +108,7 @@ fn scan(image: &Vec<u8>) -> Result<(TxnList, Outcome), String> {
     }
 }
 
-/// At least `acked` txns, at most `written`, each as it was written.
+/// Asserts that between `acked` and `written` transactions were recovered, all of them intact.
 fn check(recovered: &[(i64, Vec<u8>)], acked: i64, written: i64, bytes: fn(i64) -> usize) {
     let count = recovered.len() as i64;
     assert!(count >= acked, "{count} txns are left of {acked} acknowledged");
@@ -115,7 +119,8 @@ fn check(recovered: &[(i64, Vec<u8>)], acked: i64, written: i64, bytes: fn(i64) 
     }
 }
 
-/// Wipes a dirty end as recovery does and appends a txn: no old record may reappear after it.
+/// Wipes a torn tail as recovery does, appends a transaction, and checks that no old record
+/// reappears after it.
 fn check_append(mut image: Vec<u8>, outcome: &Outcome, recovered: usize) {
     let fresh = End { index: 0, offset: RECORDS_START, dirty: false, dropped: 0 };
     let end = outcome.end.unwrap_or(fresh);
@@ -141,14 +146,14 @@ fn mixed_bytes(zxid: i64) -> usize {
     [30, 700, 5, 2600, 64, 5000, 1, 333][zxid as usize % 8]
 }
 
-/// The units of `bytes` bytes in which two images differ.
+/// Returns the indexes of the `bytes`-sized blocks that differ between two images.
 fn differing(synced: &[u8], written: &[u8], bytes: usize) -> Vec<usize> {
     let pairs = synced.chunks(bytes).zip(written.chunks(bytes));
     pairs.enumerate().filter(|(_, (a, b))| a != b).map(|(index, _)| index).collect()
 }
 
-/// Recovers what is left when only the `kept` units of a batch came to the disk, and goes on.
-/// Returns how many txns there are.
+/// Checks recovery when only the `kept` blocks of a batch reached the disk. Returns the number of
+/// recovered transactions.
 fn recover_with(
     images: (&[u8], &[u8]),
     kept: impl Iterator<Item = usize>,
@@ -178,8 +183,8 @@ fn small_bytes(zxid: i64) -> usize {
     [300, 64, 1, 1500, 8, 470, 1100][zxid as usize % 7]
 }
 
-/// The last block of the previous batch is rewritten in place: its sectors with acknowledged
-/// records must be the same before and after, wherever the power fails.
+/// The last block of the previous batch is rewritten in place, so its acknowledged records must
+/// survive no matter when the power fails.
 #[test]
 fn every_subset_of_unwritten_sectors_keeps_what_was_acknowledged() {
     let batches: [BatchSpec; 2] = [(1, 9, small_bytes), (10, 18, small_bytes)];
@@ -232,7 +237,7 @@ fn subsets_of_the_pages_and_sectors_of_a_long_batch_keep_what_was_acknowledged()
     let mut seen = [false; 43];
     let mut state = 0x2545_f491_4f6c_dd1du64;
     for round in 0..search_size(150, 4000u64) {
-        // From nearly all of the sectors to few of them, in random choice.
+        // Drop sectors at random, with a probability between 1/64 and 1/2.
         let lost_of_64 = [1, 2, 4, 8, 16, 32][round as usize % 6];
         let mut kept = Vec::new();
         for &sector in &sectors {
@@ -309,11 +314,11 @@ fn every_flipped_bit_of_a_log_is_harmless_or_a_cut_above_the_watermark_or_refuse
     let images = write_new_segment(8 << 10, &batches);
     let record = crate::disk::log::record::bytes_for(100) as u64 / 4 * flips_per_word();
     let header = crate::disk::log::segment::HEADER_BYTES as u64 / 4 * flips_per_word();
-    // The process was killed: the last batch proves only that 9 was durable.
+    // If the process is killed, the last batch proves only that transaction 9 was durable.
     let [unchanged, truncated, refused] = flip_all(&images[3], 14, 9);
     assert_eq!((truncated, refused), (5 * record, header + 9 * record));
     assert_eq!(unchanged, (8 << 10) / 4 * flips_per_word() - truncated - refused);
-    // A clean stop leaves a mark: nothing at all can be lost in silence but the mark itself.
+    // A clean shutdown writes a mark, after which no transaction can be lost undetected.
     let [_, truncated, refused] = flip_all(&images[4], 14, 14);
     assert_eq!((truncated, refused), (0, header + 14 * record));
 }

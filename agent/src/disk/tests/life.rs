@@ -1,5 +1,8 @@
-//! Goal: what was reported durable comes back, whatever happens to the log and its snapshots.
-//! Method: a real directory, the real threads; a "crash" leaves the files as they are.
+//! Tests the transaction log and snapshots across restarts and disk faults.
+//!
+//! Goal: every transaction that was reported durable is recovered.
+//!
+//! Method: use real directories and threads, and simulate faults by modifying the files.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -109,7 +112,6 @@ fn a_torn_tail_is_wiped_and_the_log_goes_on() {
     let mut log = Log::start(recovery);
     log.write(1..=10, 200);
     log.write(11..=20, 200);
-    // No mark: the process died.
     drop(log);
     drop(dir);
 
@@ -118,11 +120,11 @@ fn a_torn_tail_is_wiped_and_the_log_goes_on() {
     let record = crate::disk::log::record::bytes_for(200) as u64;
     let offset = crate::disk::log::segment::RECORDS_START + 14 * record;
     file.write_all_at(&[0xff; 16], offset + 40).unwrap();
-    // The mark of the clean drop follows, and proves that 20 was durable.
+    // Dropping the log wrote a mark that proves transaction 20 durable, so this is corruption.
     assert!(matches!(recover_all(test.path()), Err(DiskError::Corrupt { .. })));
     let mark = crate::disk::log::segment::RECORDS_START + 20 * record;
     file.write_all_at(&[0; 40], mark).unwrap();
-    // A batch that was never durable has not raised the extent.
+    // With the mark erased and the extent reset, the files look like a crash before the sync.
     crate::disk::directory::extent::Extent::default().save(&test.path().join("zk-agent")).unwrap();
 
     let (dir, recovery, state) = recover_all(test.path()).unwrap();
@@ -181,16 +183,16 @@ fn snapshots_without_any_good_one_and_without_the_whole_log_are_refused() {
     let error = recover_all(test.path()).unwrap_err();
     assert!(error.to_string().contains("no snapshot that can be read"), "{error}");
     assert_eq!(error.exit_code(), crate::disk::EXIT_REFUSED);
-    // A read error: a directory can be opened, but not read.
+    // Provoke a read error with a directory, which can be opened but not read.
     fs::remove_file(&path).unwrap();
     fs::create_dir(&path).unwrap();
     let error = recover_all(test.path()).unwrap_err();
     assert_eq!(error.exit_code(), crate::disk::EXIT_DISK, "{error}");
 }
 
-/// Goal: when there is no free space for the next segment, writes are refused early enough that all
-/// of those handed over still fit, and go on by themselves when space is freed.
-/// Method: "no free space" is a directory in the place of the third segment.
+/// Goal: when there is no space for the next segment, writes are refused early enough that all
+/// submitted transactions still fit. Writes resume automatically once space is freed.
+/// Method: simulate a full disk by creating a directory at the path of the third segment.
 #[test]
 fn a_full_disk_refuses_early_and_recovers_by_itself() {
     let test = tempfile::tempdir().unwrap();
@@ -218,7 +220,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     }
     assert!(!log.writer.has_space());
     assert!(last > 1000, "the first segment and the reserve were used, last={last}");
-    // One more turn was already on its way.
+    // Simulate one more batch that was already in flight.
     log.write(last + 1..=last + 50, 1000);
 
     fs::remove_dir(obstacle).unwrap();
@@ -230,7 +232,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     assert_txns(&state, 1..=last + 3000, 1000);
 }
 
-/// Goal: txns that do not fit any more wait, without being acknowledged, and are not lost.
+/// Goal: transactions that do not fit wait for disk space, and are neither acknowledged nor lost.
 #[test]
 fn what_was_handed_over_waits_for_room() {
     let test = tempfile::tempdir().unwrap();
@@ -272,9 +274,8 @@ fn closing_without_room_says_what_is_not_written() {
     assert_txns(&state, 1..=recovery.last.0, 1000);
 }
 
-/// Goal: a write that fails is reported as fatal, and nothing of it or after it is durable.
-/// Method: the segment is this process' memory at an address that no process has: writes there fail
-/// with EIO.
+/// Goal: a failed write is fatal, and neither it nor any later write is reported durable.
+/// Method: use `/proc/self/mem` as the segment, where writes to unmapped addresses fail with EIO.
 #[test]
 fn a_failed_write_is_the_end() {
     let test = tempfile::tempdir().unwrap();
@@ -288,9 +289,9 @@ fn a_failed_write_is_the_end() {
     assert!(log.writer.close().is_err());
 }
 
-/// Goal: a disk that has no free space even for a write into an allocated segment, as btrfs may,
-/// refuses writes and acknowledges nothing; it is no failure, and a stop does not hang.
-/// Method: the segment is `/dev/full`, which answers ENOSPC to every write.
+/// Goal: if even a preallocated segment runs out of space, as it can on btrfs, the log refuses
+/// writes and acknowledges nothing. This is not fatal, and shutdown does not hang.
+/// Method: use `/dev/full` as the segment, where every write fails with ENOSPC.
 #[test]
 fn a_write_without_room_waits_and_refuses_the_next_ones() {
     let test = tempfile::tempdir().unwrap();
@@ -309,7 +310,7 @@ fn block_third_segment(test: &TempDir) -> std::path::PathBuf {
     path
 }
 
-/// A log whose first segment is another file.
+/// Starts a log whose first segment is a symbolic link to `file`.
 fn log_in(test: &TempDir, file: &str) -> Log {
     let (_dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut position = recovery.log;
@@ -394,7 +395,7 @@ fn a_snapshot_makes_up_for_a_truncated_segment() {
     assert_txns(&recover_all(test.path()).unwrap().2, lost + 1..=1500, 1000);
 }
 
-/// Without `forceSync`, a power cut can leave a log that ends below the snapshot.
+/// Without `forceSync`, a power failure can leave a log that ends before the snapshot's zxid.
 #[test]
 fn a_new_epoch_may_continue_a_snapshot_that_is_ahead_of_the_log() {
     let test = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Tests of the disk as a whole.
+//! Integration tests for the storage layer.
 
 mod life;
 mod crash;

@@ -1,10 +1,11 @@
-//! A search over what operators do to real directories.
+//! Tests random sequences of operator actions and mistakes on real data directories.
 //!
-//! Goal: a start has exactly the acknowledged txns, or is refused and changes nothing; and what is
-//! allowed keeps working.
-//! Method: each seed writes, takes snapshots, changes history, moves and copies its directories; every second
-//! begins with the files of Apache's server. After each round, wrong combinations of present, old, empty and
-//! damaged directories are started on copies.
+//! Goal: startup either recovers exactly the acknowledged transactions, or fails without changing
+//! anything. Supported operations always work.
+//!
+//! Method: each seed writes, takes snapshots, replaces data, and moves and copies the directories.
+//! Odd seeds begin with ZooKeeper's files. After each round, the test tries to start from copies of
+//! wrongly combined current, outdated, empty and damaged directories.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -28,10 +29,10 @@ struct OperatorScenario {
     top: tempfile::TempDir,
     random: u64,
     folders: Folders,
-    /// One byte for each txn, so its length is the last zxid.
+    /// One byte per acknowledged transaction, so the length equals the last zxid.
     acknowledged: Vec<u8>,
     copies: Vec<Folders>,
-    /// A planted bug: a replaced history still continues Apache's files.
+    /// Enables a planted bug in which replaced data is still marked as imported from ZooKeeper.
     keeps_import: bool,
 }
 
@@ -43,7 +44,8 @@ fn start(folders: &Folders) -> Result<(DataDir, Recovery, Vec<u8>), DiskError> {
     Ok((dir, recovery, state.pieces.into_iter().flatten().chain(txns).collect()))
 }
 
-/// Writes a log of Apache's server. Each txn creates a session, and ends with one of these bytes.
+/// Writes a ZooKeeper log with one createSession transaction for each byte in `txns`. Each
+/// transaction ends with its byte.
 fn write_apache_log(folders: &Folders, txns: &[u8]) {
     let txns = (1..).zip(txns).map(|(zxid, last)| typed(zxid, -10, (*last).into()));
     let log = log_of(&txns.collect::<Vec<_>>());
@@ -108,7 +110,8 @@ impl OperatorScenario {
         let before = Zxid(self.last().0 - 1);
         match self.draw(6) {
             0 => {
-                // Another history that ends at the zxid of Apache's files is the hardest to tell from them.
+                // Replacement data is hardest to distinguish from ZooKeeper's files when both end
+                // at the same zxid.
                 let imported = dir.identity().imported_zxid;
                 let last = imported.map_or(1 + self.draw(6), |zxid| zxid.0 as usize + self.draw(2));
                 self.acknowledged = (0..last).map(|_| self.draw(256) as u8).collect();
@@ -141,7 +144,7 @@ impl OperatorScenario {
         log.writer.close().unwrap();
     }
 
-    /// Moves the directories by hand or by the command, also back to an earlier place.
+    /// Moves the directories manually or with `move-data`, possibly back to an earlier location.
     fn relocate(&mut self) {
         let old = self.folders.clone();
         let places = [old.data_dir.clone(), old.log_dir.clone(), self.empty(), self.empty()];
@@ -161,7 +164,8 @@ impl OperatorScenario {
         self.verify(&self.copy(&old), "the settings from before a move");
     }
 
-    /// Has a move stop at one of the files, by a folder of its name. Returns whether it has failed.
+    /// Interrupts a move by creating a directory at one file's destination. Returns false if there
+    /// is no file to block.
     fn fail_to_move(&mut self, old: &Folders) -> bool {
         let new = self.folders.clone();
         let (from, to, prefix) = match self.draw(2) {
@@ -200,7 +204,7 @@ impl OperatorScenario {
 
         let wrong = self.copy(&Folders::new(data, Some(logs)));
         match kind {
-            // As an older release leaves them.
+            // Remove the metadata files that older releases do not write.
             0..=3 if self.draw(2) == 0 => {
                 for dir in [&wrong.data, &wrong.logs] {
                     remove_all(dir, EXTENT);
@@ -220,7 +224,8 @@ impl OperatorScenario {
         self.verify(&wrong, mistake);
     }
 
-    /// The server may go back to an older snapshot, or to Apache's files, only if the log leads on from there.
+    /// Damages the newest snapshot. The server may fall back to an older snapshot or to ZooKeeper's
+    /// files only if the log continues from there.
     fn damage_snapshot(&self) {
         let wrong = self.copy(&self.folders);
         let Some((_, newest)) = list_snapshots(&wrong.data).unwrap().into_iter().max() else {
@@ -307,8 +312,8 @@ fn a_move_to_a_disk_without_room_moves_nothing() {
     assert_eq!(start(&old).unwrap().1.last, Zxid(1));
 }
 
-/// Goal: after a crash, a flipped bit in the last batch is not taken for a torn write.
-/// Method: copies of a log that is still open are damaged, until the mark is there.
+/// Goal: after a crash, a flipped bit in the last batch is not mistaken for a torn write.
+/// Method: repeatedly damage a copy of an open log until the idle mark makes the scan fail.
 #[test]
 fn an_idle_log_gets_a_mark() {
     use crate::disk::log::cursor::{Part, SegmentFile};

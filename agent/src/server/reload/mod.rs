@@ -1,5 +1,7 @@
-//! Reloads the settings after SIGHUP. A helper thread reads them, because a file system or a name
-//! server may be slow; the loop applies them.
+//! Reloads the settings after SIGHUP.
+//!
+//! A worker thread reads the settings, because the file system or DNS may be slow. The event loop
+//! then applies them.
 
 mod users;
 
@@ -15,28 +17,29 @@ use crate::settings::{self, Settings, Source};
 use crate::worker::{Pool, Wake};
 use users::UsersWatch;
 
-/// The new settings, or why they were refused.
+/// The new settings, or the reason why they were rejected.
 type Reloaded = Result<Box<Settings>, String>;
 
-/// Keys that a reconfig takes out of the file; the last two only if the server's line has that address.
+/// The keys that a reconfig removes from the configuration file. The last two are removed only if
+/// this server's membership entry includes a client address.
 const MEMBERSHIP_KEYS: [&str; 3] = ["peerType", "clientPort", "clientPortAddress"];
 
-/// The state of reloads.
+/// Reads new settings in the background and tracks how they differ from the active ones.
 pub struct Reloader {
     source: Source,
-    /// The settings as they were last read, as text.
+    /// The most recently read settings, formatted as text.
     current: String,
     in_force: InForce,
     admission: Admission,
     pool: Pool<Reloaded>,
-    /// Another reload was requested while one was running.
+    /// Whether another reload was requested while one was running.
     again: bool,
     count: u64,
     users: UsersWatch,
 }
 
 impl Reloader {
-    /// For a server that was started with `settings` from `source`.
+    /// Creates the reloader for a server that started with `settings`, read from `source`.
     pub fn new(source: Source, settings: &Settings, wake: &Wake) -> Reloader {
         let source = settings.source_for_reloads(source);
         let pool = Pool::new("reload", 1, wake);
@@ -47,20 +50,20 @@ impl Reloader {
         Reloader { users, source, current, in_force, admission, pool, again: false, count: 0 }
     }
 
-    /// The settings as they were last read, as text.
+    /// Returns the most recently read settings, formatted as text.
     pub fn settings(&self) -> &str {
         &self.current
     }
 
-    /// The settings by which the connections were admitted.
+    /// Returns the fingerprint of the settings under which the current connections were admitted.
     pub(super) fn admission(&self) -> &Admission {
         &self.admission
     }
 
-    /// Has the helper read the settings, or read them again when it is done.
+    /// Starts reading the settings, or schedules another reload if one is already running.
     ///
     /// # Errors
-    /// When there is no thread for it.
+    /// Fails if the worker thread cannot be started.
     pub(super) fn begin(&mut self, systemd: &Systemd) -> Result<(), String> {
         self.again = self.pool.pending() > 0;
         if self.again {
@@ -72,14 +75,15 @@ impl Reloader {
         self.pool.run(read).map_err(|error| error.to_string())
     }
 
-    /// Called once a turn. New users go to `sasl` at once.
+    /// Returns the result of a finished reload, and applies any changed users to `sasl`. Call this
+    /// once per turn.
     #[inline]
     pub(super) fn next(&mut self, sasl: &mut Sasl, now_ms: i64) -> Option<Reloaded> {
         self.users.look(sasl, &self.in_force.keys, now_ms);
         self.pool.next_result()
     }
 
-    /// Takes new settings as those in force, and returns a line for each difference.
+    /// Records `new` as the active settings, and returns a description of each change.
     pub(super) fn adopt(&mut self, new: &Settings) -> Vec<String> {
         let changes = self.in_force.reload(new).into_iter().map(logged).collect();
         self.admission.on_reloaded(&Admission::of(new));
@@ -88,8 +92,8 @@ impl Reloader {
         changes
     }
 
-    /// Reports the outcome. Returns true instead if another reload was requested meanwhile: only its
-    /// outcome is reported.
+    /// Reports the outcome of a reload. If another reload was requested in the meantime, returns
+    /// true instead, so that only the last outcome is reported.
     pub(super) fn finish(&mut self, outcome: &Outcome, systemd: &mut Systemd, now_ms: i64) -> bool {
         if let Err(error) = outcome {
             log::error!("{RELOAD_REFUSED} reason=\"{error}\"");
@@ -105,7 +109,7 @@ impl Reloader {
     }
 }
 
-/// Logs a change, and returns its line for the operator.
+/// Logs a change and returns its description for the operator.
 fn logged(Change { text, is_applied }: Change) -> String {
     if is_applied {
         log::info!("{SETTINGS_RELOADED} {text}");
@@ -118,7 +122,7 @@ fn logged(Change { text, is_applied }: Change) -> String {
 /// The settings of the running server.
 struct InForce {
     keys: Effective,
-    /// As it was last read.
+    /// The most recently read membership entries.
     list: Vec<String>,
 }
 
@@ -127,7 +131,7 @@ impl InForce {
         InForce { keys: settings.effective.clone(), list: settings.list() }
     }
 
-    /// Compares, and takes over what a reload applies.
+    /// Returns the differences from `new`, and adopts the values that do not require a restart.
     fn reload(&mut self, new: &Settings) -> Vec<Change> {
         let stays_member = self.keys.has(Part::Ensemble) && new.peers.is_some();
         let is_dynamic = stays_member && new.core.reconfig_enabled;
@@ -147,7 +151,7 @@ impl InForce {
         };
         let mut changes = self.keys.reload(&new.effective, ignored_keys);
 
-        // A section of the JAAS file decides this, also without a change of any key.
+        // A section in the JAAS file can enable or disable SASL even if no key has changed.
         if self.keys.has(Part::Sasl) != new.sasl.is_some() {
             let text = if new.sasl.is_some() { "SASL" } else { "no SASL" }.to_owned();
             changes.push(Change { text, is_applied: false });

@@ -1,4 +1,5 @@
-//! Walks the table of keys, on a standalone server and on a member that has every part.
+//! Tests that a reload reports every changed key, on a standalone server and on an ensemble member
+//! with all features enabled.
 
 use std::fs;
 
@@ -7,7 +8,7 @@ use crate::settings::keys::{self, Key, Support, ValueType};
 use crate::settings::values::Scope;
 
 const STANDALONE: &str = "dataDir=HERE\nclientPort=1\n";
-/// Its stores are missing, so it is only checked.
+/// A member configuration whose key stores do not exist, so it is loaded in check-only mode.
 const MEMBER: &str = "dataDir=HERE\nclientPort=1\nsecureClientPort=2\ninitLimit=5\nsyncLimit=5\n\
     server.1=127.0.0.1:3:4\nserver.2=127.0.0.1:5:6\nserver.3=127.0.0.1:8:9\n\
     ssl.keyStore.location=HERE/k\nssl.trustStore.location=HERE/t\nssl.crlFile=HERE/c\n\
@@ -36,7 +37,8 @@ impl ConfigDirectory {
     }
 }
 
-/// Values of which one is valid and not the default. No text here is looked up as a name.
+/// Returns sample values, at least one of which is valid and differs from the default. None of them
+/// causes a DNS lookup.
 fn samples(key: &Key) -> &'static [&'static str] {
     match (key.name.rsplit('.').next().unwrap(), key.value_type) {
         _ if key.is_boolean() => &["true", "false"],
@@ -60,11 +62,11 @@ fn samples(key: &Key) -> &'static [&'static str] {
     }
 }
 
-/// Goal: every key changes the output of `check-config`, and a reload applies or names it, whether it
-/// is set or taken out again.
+/// Goal: setting or removing any key changes the output of `check-config`, and a reload either
+/// applies the change or reports that it needs a restart.
 #[test]
 fn no_key_changes_in_silence() {
-    // One has a single valid value, and the list has a test of its own.
+    // `electionAlg` has only one valid value, and the membership is tested separately.
     let is_tested = |key: &Key| {
         let is_list = keys::is_server_list_key(key.name) || key.name == "dynamicConfigFile";
         key.support == Support::Honoured && key.name != "electionAlg" && !is_list

@@ -1,6 +1,6 @@
-//! Loads the users of SASL again when their file has changed, as a certificate is.
+//! Reloads the SASL users automatically when their file changes.
 //!
-//! Nothing else of the settings takes effect that way: an edited `zoo.cfg` waits for a reload.
+//! This does not apply any other settings. Changes to `zoo.cfg` still require an explicit reload.
 
 use std::path::Path;
 
@@ -11,14 +11,13 @@ use crate::settings::stores::{Stamp, stamp};
 use crate::settings::{self, SaslSettings, Settings, Source};
 use crate::worker::{Pool, Wake};
 
-/// Time between two checks of the file, in ms.
 const CHECK_INTERVAL_MS: i64 = 5000;
 
-/// The state of the checks, which run on a helper thread.
+/// Periodically checks the users file for changes on a worker thread.
 pub struct UsersWatch {
     source: Source,
     helper: Pool<(Option<Stamp>, Option<Box<Settings>>)>,
-    /// Of the file as it was last read here. `None` makes the next check read it.
+    /// The file's stamp when it was last read. `None` forces the next check to read the file.
     stamp: Option<Stamp>,
     due_ms: i64,
 }

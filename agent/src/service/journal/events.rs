@@ -1,11 +1,12 @@
-//! The message ids of the journal: a 128-bit id for each event, found by the beginning of its line.
-//! systemd/zk-agent.catalog and systemd/zk-agent.zh_CN.catalog explain them.
+//! Maps log events to the journal's 128-bit message IDs.
 //!
-//! An id never changes its meaning, even if its line is reworded.
+//! An event is recognized by the prefix of its log line. The IDs are documented in
+//! `systemd/zk-agent.catalog` and `systemd/zk-agent.zh_CN.catalog`. An ID keeps its meaning even if
+//! the message is reworded.
 
 use crate::log_events;
 
-/// Id and beginning of the line, after `core: ` where it comes from the core.
+/// Each event's message ID and line prefix. Prefixes omit the `core: ` of the core's messages.
 pub const EVENTS: &[(u128, &str)] = &[
     (0x4704432b_19d95a17_98d37477_21e3642d, log_events::SERVING),
     (0x4f8be54d_75f156f7_8f8f24e3_54813d69, log_events::START_FAILED),
@@ -63,7 +64,7 @@ pub const EVENTS: &[(u128, &str)] = &[
     (0x3c1f6b52_9a0e4d77_8e54b1c9_d27a60f3, log_events::FILES_REMOVED),
 ];
 
-/// The id of a line, if it has one.
+/// Returns the message ID for a log line, if it has one.
 pub fn id_of(line: &str) -> Option<u128> {
     let event = EVENTS.iter().find(|(_, prefix)| {
         // The match must end at a word boundary.

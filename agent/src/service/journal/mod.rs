@@ -1,10 +1,10 @@
-//! The journal's own protocol: a line with its fields as one datagram, instead of text on stderr.
+//! Sends structured log entries to the systemd journal using its native protocol.
 //!
-//! Used when stderr leads to the journal (`JOURNAL_STREAM`), so that a shell or `docker logs` still get
-//! text. Never waits: the caller counts the entries that the journal does not accept at once. A line is
-//! bounded far below the size of a datagram, so nothing ever has to go through a memory file.
+//! This is used only if stderr is connected to the journal (`JOURNAL_STREAM`), so terminals and
+//! `docker logs` still get plain text. Sending never blocks, and the caller counts dropped entries.
+//! Every entry fits in one datagram, so the protocol's memfd fallback is not needed.
 //!
-//! The fields are parsed from the line, which has the form `room: event key=value`.
+//! An entry's fields are parsed from the log line, which has the form `module: event key=value`.
 
 pub mod events;
 
@@ -17,19 +17,18 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use log::{Level, Record};
 use nix::sys::stat::fstat;
 
-/// Where the journal listens.
 const SOCKET_PATH: &str = "/run/systemd/journal/socket";
-/// Longest line: the least buffer of a datagram socket is 200 KiB.
+/// The maximum line length, which is well below a datagram socket's buffer of 200 KiB or more.
 pub const LINE_BYTES_MAX: usize = 32 << 10;
-/// Pairs of a line that are parsed, and the longest value that becomes a field.
+/// The maximum number of `key=value` pairs that are parsed from a line.
 const PAIRS_MAX: usize = 32;
 const VALUE_BYTES_MAX: usize = 4096;
-/// No id: a standalone server.
+/// The value of `SERVER_ID` on a standalone server.
 const NO_ID: i64 = i64::MIN;
 
 static SERVER_ID: AtomicI64 = AtomicI64::new(NO_ID);
 
-/// This server's id goes into each entry from now on.
+/// Sets the server ID to include in all later entries.
 pub fn set_server_id(id: i64) {
     SERVER_ID.store(id, Ordering::Relaxed);
 }
@@ -41,7 +40,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// The journal, if stderr leads to it.
+    /// Connects to the journal if stderr is connected to it.
     pub fn of_stderr() -> Option<Journal> {
         let stream = std::env::var("JOURNAL_STREAM").ok()?;
         if !is_stderr(&stream) {
@@ -50,34 +49,35 @@ impl Journal {
         Journal::at(Path::new(SOCKET_PATH)).ok()
     }
 
-    /// The journal that listens at a path.
+    /// Connects to the journal socket at `path`.
     ///
     /// # Errors
-    /// When no socket can be made, or no process listens there.
+    /// Fails if a socket cannot be created or nothing is listening at `path`.
     pub fn at(path: &Path) -> io::Result<Journal> {
         let socket = UnixDatagram::unbound()?;
         socket.set_nonblocking(true)?;
         let journal = Journal { socket, path: path.to_owned() };
-        // The journal ignores an empty entry.
+        // Probe the socket with an empty entry, which the journal ignores.
         journal.socket.send_to(b"", path)?;
         Ok(journal)
     }
 
-    /// Whether the entry was taken.
+    /// Sends an entry and returns whether the journal accepted it.
     pub fn put(&self, entry: &[u8]) -> bool {
-        // Sent by path each time, because the journal may have been restarted.
+        // Use the path for every send, because the journal may have been restarted.
         self.socket.send_to(entry, &self.path).is_ok()
     }
 }
 
-/// Whether stderr is the stream that the variable names, `device:inode`.
+/// Returns whether `stream`, in the form `device:inode`, identifies stderr.
 fn is_stderr(stream: &str) -> bool {
     let Some((device, inode)) = stream.split_once(':') else { return false };
     fstat(io::stderr())
         .is_ok_and(|stat| device.parse() == Ok(stat.st_dev) && inode.parse() == Ok(stat.st_ino))
 }
 
-/// A record as an entry. `line`: its text, which holds no control characters but tabs.
+/// Encodes a log record as a journal entry. `line` is the record's text, which must not contain
+/// control characters other than tabs.
 pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
     let line = truncate(line, LINE_BYTES_MAX);
     let mut out = String::with_capacity(line.len() + 256);
@@ -89,7 +89,7 @@ pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
     field("PRIORITY", &priority.to_string());
     field("SYSLOG_IDENTIFIER", "zk-agent");
     let from_core = record.target() == "core";
-    // All messages of the core are logged from one source line, so file and line would be useless.
+    // The core's messages are all logged from one place, so their source location is useless.
     if !from_core
         && let Some(file) = record.file()
         && let Some(line_number) = record.line()
@@ -103,7 +103,7 @@ pub fn entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
     }
 
     let line = if from_core { line.strip_prefix("core: ").unwrap_or(line) } else { line };
-    // Data from clients appears at debug level only, and must not get a message id.
+    // Debug messages can contain client data, so they must not get a message ID.
     if record.level() <= Level::Info
         && let Some(id) = events::id_of(line)
     {
@@ -126,8 +126,10 @@ fn truncate(text: &str, bytes_max: usize) -> &str {
     &text[..end]
 }
 
-/// The fields of a line `room: event key=value`, the first of each name. They end at the first
-/// quote, because a client's text is logged in quotes and may itself contain one.
+/// Extracts fields from a `module: event key=value` line, keeping the first value of each.
+///
+/// Parsing stops at the first quote, because client text is logged in quotes and may itself contain
+/// quotes.
 fn line_fields(line: &str, field: &mut dyn FnMut(&str, &str)) {
     let line = line.split('"').next().unwrap_or(line);
     let mut seen = [false; 5];
@@ -149,7 +151,7 @@ fn line_fields(line: &str, field: &mut dyn FnMut(&str, &str)) {
     }
 }
 
-/// The fields of a line of the audit log, between tabs.
+/// Extracts fields from a tab-separated audit log line.
 fn audit_fields(line: &str, field: &mut dyn FnMut(&str, &str)) {
     for (key, value) in line.split('\t').filter_map(|pair| pair.split_once('=')).take(PAIRS_MAX) {
         let name = match key {
