@@ -137,7 +137,7 @@ impl ClientSide {
         let admitted = self.throttle.admits(renewal, now_ms, chance);
         if !admitted {
             self.table.counters.rejected += 1;
-            let reason = "too many clients ask for sessions; see connection_throttle_tokens";
+            let reason = "too many clients are requesting sessions; see connection_throttle_tokens";
             self.table.note_refusal(slot, Cause::Connections, reason);
         }
         self.table.drop_probability = self.throttle.drop_probability();
@@ -146,8 +146,8 @@ impl ClientSide {
 
     pub(super) fn refuse_oversized(&mut self, slot: u32, length: i32, limit: usize) {
         let reason = format_args!(
-            "its request has {length} bytes, and jute.maxbuffer is {limit}; send less, or raise \
-             that on all servers and clients"
+            "its request has {length} bytes, and jute.maxbuffer is {limit}; send smaller \
+             requests, or raise that limit on all servers and clients"
         );
         self.table.note_refusal(slot, Cause::TooLarge, reason);
         self.table.slow_down(slot);

@@ -70,7 +70,7 @@ impl Server {
                 }
                 Effect::Audit(line) => manager.audit.change(&line),
                 other => {
-                    let peers = peers.as_mut().expect("only a member has such effects");
+                    let peers = peers.as_mut().expect("only ensemble members emit peer effects");
                     if let Err(error) = peers.carry_out(other, bytes, disk, info, self.now.mono_ms)
                     {
                         self.end = Some(End::DiskFailed(error));

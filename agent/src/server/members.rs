@@ -134,8 +134,8 @@ impl Membership {
             Err(error) => {
                 if !is_retry {
                     log::error!(
-                        "server: configuration_not_written version={version:x} {error} (it is \
-                         tried again every second)"
+                        "server: configuration_not_written version={version:x} {error} (retrying \
+                         every second)"
                     );
                 }
                 self.unwritten = Some(members.clone());
@@ -289,7 +289,11 @@ mod tests {
             assert_eq!(updater.deadline_ms(), Some(RETRY_INTERVAL_MS));
             assert_eq!(updater.write_again(RETRY_INTERVAL_MS), Ok(false));
         });
-        assert_eq!(updater.write_again(RETRY_INTERVAL_MS), Ok(false), "it is tried once a second");
+        assert_eq!(
+            updater.write_again(RETRY_INTERVAL_MS),
+            Ok(false),
+            "the next retry is not due yet"
+        );
         assert_eq!(updater.write_again(2 * RETRY_INTERVAL_MS), Ok(true));
         assert_eq!(updater.deadline_ms(), None);
         let text = std::fs::read_to_string(dir.join("zoo.cfg.dynamic.next")).unwrap();

@@ -50,7 +50,7 @@ impl Server {
         for slot in slots {
             let taken = match &head {
                 Err(reason) => Err(*reason),
-                Ok(_) if bytes > STATE_BYTES_MAX => Err("the state is full"),
+                Ok(_) if bytes > STATE_BYTES_MAX => Err("the handover state is too large"),
                 Ok(_) => self.take_client(slot),
             };
             match taken {
@@ -91,14 +91,15 @@ impl Server {
             return Err(obstacle);
         }
         if self.clients.sasl.is_in_exchange(slot) {
-            return Err("it is logging in");
+            return Err("the client is still authenticating");
         }
 
-        let conn = table.get(slot).expect("the caller has listed it");
+        let conn = table.get(slot).expect("the caller passes an occupied slot");
         let peer = conn.peer;
         let accepted_wall_ms = conn.accepted_wall_ms;
         let received = conn.received;
-        let (socket, input, output) = table.take_out(slot).expect("it has no obstacle");
+        let (socket, input, output) =
+            table.take_out(slot).expect("the connection was checked for obstacles above");
         Ok((KeptConn { due_ms, peer, accepted_wall_ms, received, input, output, core }, socket))
     }
 
@@ -116,7 +117,7 @@ impl Server {
             }
         }
         if states.len() < count {
-            handover::warn(count - states.len(), "they exceed a limit of connections");
+            handover::warn(count - states.len(), "they exceed a connection limit");
         }
 
         let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();
@@ -133,7 +134,7 @@ fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
         line += &format!(" reason={:?}", reasons.join("; "));
     }
     if connections > 0 {
-        line += " (they stay open only if a start follows at once)";
+        line += " (they stay open only if the server restarts immediately)";
     }
     if connections + count > 0 {
         log::info!("{line}");

@@ -151,7 +151,8 @@ impl Sasl {
             }
             Side::Gssapi(server) => self.ask_helper(slot, number, server, token.to_vec()),
             Side::None => {
-                let reason = "the client authenticates a second time; it must connect again";
+                let reason =
+                    "the client tried to authenticate a second time; it must reconnect first";
                 self.refuse(slot, number, reason.to_owned());
             }
         }
@@ -166,7 +167,7 @@ impl Sasl {
     ) {
         let bytes = token.len();
         if self.waiting_bytes + bytes > WAITING_BYTES_MAX {
-            let reason = "too many clients authenticate at a time; it must connect again later";
+            let reason = "too many clients are authenticating at once; try again later";
             self.refuse(slot, number, reason.to_owned());
             return;
         }
@@ -177,7 +178,9 @@ impl Sasl {
         };
         match self.helpers.run(work) {
             Ok(()) => self.waiting_bytes += bytes,
-            Err(error) => self.refuse(slot, number, format!("no thread for Kerberos: {error}")),
+            Err(error) => {
+                self.refuse(slot, number, format!("cannot start a Kerberos thread: {error}"))
+            }
         }
     }
 
@@ -200,7 +203,7 @@ impl Sasl {
         match self.settings.as_ref().map(|settings| &settings.verifier) {
             Some(Verifier::DigestMd5(users)) => {
                 let nonce =
-                    random_bytes().map_err(|error| format!("no random numbers: {error}"))?;
+                    random_bytes().map_err(|error| format!("cannot generate a nonce: {error}"))?;
                 Ok(Side::DigestMd5(digest::Server::new(nonce), Arc::clone(users)))
             }
             Some(Verifier::Gssapi(acceptor)) => Ok(Side::Gssapi(Box::new(acceptor.open()))),

@@ -252,8 +252,8 @@ impl Watch {
         if now_ms >= self.tree_line_ms && is_near_limit(core) {
             self.tree_line_ms = now_ms + TREE_WARNING_INTERVAL_MS;
             log::error!(
-                "memory: tree_near_limit bytes={} bytes_max={} (writes that grow it beyond that \
-                 are refused; delete znodes, or raise the memory limit)",
+                "memory: tree_near_limit bytes={} bytes_max={} (writes that grow the tree beyond \
+                 the limit are refused; delete znodes, or raise the memory limit)",
                 core.tree().weight(),
                 core.config().tree_bytes_max
             );
@@ -372,7 +372,11 @@ mod tests {
         };
         assert_eq!(seconds(|second| if second < 10 { 5000 } else { 3 }), [12, 57]);
         assert_eq!(seconds(|second| if second < 10 { 900 } else { 3 }), [0; 0], "too few");
-        assert_eq!(seconds(|second| if second == 10 { 0 } else { 5000 }), [0; 0], "they are back");
+        assert_eq!(
+            seconds(|second| if second == 10 { 0 } else { 5000 }),
+            [0; 0],
+            "the clients reconnected"
+        );
     }
 
     #[test]
@@ -405,7 +409,7 @@ mod tests {
         assert!(monitor.scarce().is_some_and(|percent| percent > 100));
         monitor.limit = limit(u64::MAX);
         monitor.look(CHECK_INTERVAL_MS - 1);
-        assert!(monitor.scarce().is_some(), "it is not looked at all the time");
+        assert!(monitor.scarce().is_some(), "the next check is not due yet");
         monitor.look(CHECK_INTERVAL_MS);
         assert_eq!(monitor.scarce(), None);
     }

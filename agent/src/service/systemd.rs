@@ -130,7 +130,7 @@ impl Systemd {
 
     /// Reports that the event loop has exited and the last transactions are being written.
     pub fn closing(&self) {
-        self.long_step("Stopping: writing the last txns");
+        self.long_step("Stopping: writing the last transactions");
     }
 
     /// Reports why the server failed or could not start.
@@ -242,8 +242,8 @@ mod tests {
         let mut systemd = Systemd { watchdog_ms: Some(10), ..Systemd::absent() };
         systemd.after_turn(100, || Some(7));
         assert!(systemd.withheld);
-        assert_eq!(systemd.deadline_ms(), 110, "it is looked at again");
-        systemd.after_turn(109, || unreachable!("it is asked only when a sign is due"));
+        assert_eq!(systemd.deadline_ms(), 110, "another check should be scheduled");
+        systemd.after_turn(109, || unreachable!("no ping is due yet"));
         systemd.after_turn(110, || None);
         assert!(!systemd.withheld);
     }

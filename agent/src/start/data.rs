@@ -76,7 +76,7 @@ pub fn recover(settings: &Settings, wake: &Wake) -> Result<(Replica, Disk, Loade
         }
         let (id, agreed) = dir.identity().ensemble.unwrap_or_default();
         ensemble.cluster = Cluster { id, agreed };
-        let fresh = Identity::draw(server_id, wall_ms).map_err(system("draw an id"))?;
+        let fresh = Identity::draw(server_id, wall_ms).map_err(system("generate a cluster ID"))?;
         ensemble.fresh_cluster = fresh.cluster;
     }
 
@@ -138,7 +138,8 @@ fn verify(
         Err(error) if error.is_damage() => {
             let message = format!(
                 "{error}; `zk-agent recover --config FILE --from {}` continues from the last \
-                 complete state, if there is one, also in a copy of a running server",
+                 complete state, if there is one, even if the files were copied from a running \
+                 server",
                 settings.data_dir.display()
             );
             return Err(Failure::Data(EXIT_REFUSED, message));

@@ -199,7 +199,7 @@ pub fn assemble(
     let descriptors = descriptors_for_clients(&settings);
     limits::grow_descriptor_table(std::io::stderr());
     let poll = Poll::new().map_err(system("poll"))?;
-    let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("make a waker"))?);
+    let wake = &wake_of(Waker::new(poll.registry(), DISK).map_err(system("create a waker"))?);
 
     let mut passed = PassedSockets::take().map_err(Failure::Sockets)?;
     let handed_over = std::mem::take(&mut passed.handed_over);
@@ -231,7 +231,8 @@ pub fn assemble(
     clients.start_threads(poll.registry(), wake).map_err(system("start the network threads"))?;
     let certificates = enable_tls(&settings, &mut clients, wake);
     let clients = ClientSide::new(&settings, ports, clients, certificates, wake);
-    let peers = peers.map(|links| PeerSide::new(links, members.expect("a member has a list")));
+    let peers = peers
+        .map(|links| PeerSide::new(links, members.expect("a server with peers has a membership")));
     let core = Core::new(core, loaded.wants_snapshot);
     let manager = Manager::new(systemd, AuditLog::new(settings.core.audit), signals);
     let reloader = Reloader::new(source.clone(), &settings, wake);
@@ -259,8 +260,8 @@ pub fn assemble(
 fn warn_of_ttls(core: &zk_core::Replica) {
     if core.config().ttl_if_present && core.tree().has_had_ttl() {
         log::warn!(
-            "start: the data has znodes with a TTL, so clients may create more until a start finds \
-             none; set extendedTypesEnabled=true to keep that"
+            "start: the data has znodes with a TTL, so TTL support is enabled until the server \
+             starts without any; set extendedTypesEnabled=true to enable it permanently"
         );
     }
 }
@@ -282,8 +283,8 @@ fn membership(settings: &Settings, wake: &Wake) -> Result<Option<Membership>, Fa
         && let Some(file) = &settings.file
     {
         let action = format!(
-            "write configurations beside {}, as reconfigEnabled=true requires; let this user write \
-             there, or leave it out",
+            "write dynamic configuration files next to {}, as reconfigEnabled=true requires; make \
+             the directory writable, or remove that setting",
             file.display()
         );
         let proposed = ensemble.proposed.as_ref();

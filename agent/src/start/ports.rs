@@ -58,7 +58,8 @@ pub(super) fn open_ports(
 pub(super) fn explain(key: &str, address: SocketAddr, error: &Error) -> String {
     match error.kind() {
         ErrorKind::AddrInUse => format!(
-            "the port is in use (ss -ltnp shows by which program); stop that, or set another {key}"
+            "the port is in use (ss -ltnp shows by which program); stop that program, or set \
+             another {key}"
         ),
         ErrorKind::PermissionDenied if address.port() < 1024 => {
             format!("ports below 1024 need root or a socket unit; set a higher {key}")
@@ -98,8 +99,8 @@ pub(super) fn give_back(passed: &PassedSockets, systemd: &Systemd) {
     for (name, address) in passed.unused() {
         let address = address.map_or(String::new(), |address| address.to_string());
         log::warn!(
-            "{SOCKET_UNUSED} name={name} address={address} (this server listens on no such port; \
-             connections to it are never accepted: disable the socket unit)"
+            "{SOCKET_UNUSED} name={name} address={address} (this port is not configured, so its \
+             connections are never accepted; disable the socket unit)"
         );
     }
     for name in passed.kept() {

@@ -126,9 +126,8 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
         Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP)) => {
             LOGGED.call_once(|| {
                 log::warn!(
-                    "disk: directory_not_synced dir={} error=\"{error}\" (a power cut may lose \
-                     files from there that were just made; use a local disk for data that must \
-                     last)",
+                    "disk: directory_not_synced dir={} error=\"{error}\" (newly created files may \
+                     be lost in a power failure; use a local disk for important data)",
                     path.display()
                 );
             });

@@ -96,7 +96,7 @@ impl Map {
     fn copy(&self, start: usize, buffer: &mut [u8]) {
         let end = start + buffer.len();
         let len = self.raw.len();
-        assert!(end <= len, "bytes {start} to {end} of {len}");
+        assert!(end <= len, "range {start}..{end} exceeds the mapping of {len} bytes");
         // SAFETY: the range is inside the mapping, which `buffer` cannot overlap. No reference to
         // the mapping exists, and any bytes are valid. An unreadable page terminates the process.
         unsafe {

@@ -127,7 +127,7 @@ mod tests {
         let mut text = String::new();
         UnixStream::from(taken.remove(PER_MESSAGE_MAX)).read_to_string(&mut text).unwrap();
         assert_eq!(text, "meanwhile");
-        assert!(unpark(&ends).unwrap().is_empty(), "they are taken once");
+        assert!(unpark(&ends).unwrap().is_empty(), "descriptors can be retrieved only once");
     }
 
     #[test]

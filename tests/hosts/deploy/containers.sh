@@ -61,7 +61,7 @@ refused() { # refused PATTERN VARIABLE=VALUE..
 # shellcheck disable=SC2016
 {
     refused '$ZOO_TICK_TIME: tickTime=soon: ' ZOO_TICK_TIME=soon
-    refused '$ZOO_MY_ID: not given, and no server in $ZOO_SERVERS is ' ZOO_SERVERS='server.1=a:1:2;3 server.2=b:1:2;3'
+    refused '$ZOO_MY_ID: not set, and no server in $ZOO_SERVERS matches host ' ZOO_SERVERS='server.1=a:1:2;3 server.2=b:1:2;3'
     refused '$ZOO_MY_ID=9x: ' ZOO_MY_ID=9x
 }
 told=$(docker run --rm --network none --read-only --tmpfs /data:uid=0,mode=700 "$image" 2>&1) && fail "it wrote as root"

@@ -101,7 +101,7 @@ pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> 
     let Some(other) = others.iter().find(|other| has_data(other) && !has_data(data)) else {
         return Ok(());
     };
-    let reason = format!("not given, and {} holds data", other.display());
-    let remedy = "name it, and the volume of the log in ZOO_DATA_LOG_DIR";
+    let reason = format!("not set, but {} holds data", other.display());
+    let remedy = "set it to that directory, and set $ZOO_DATA_LOG_DIR to the log directory";
     Err(refused("ZOO_DATA_DIR", "", &reason, remedy))
 }

@@ -238,7 +238,7 @@ impl Asked {
             Some(other) if other.value == value => {}
             Some(other) => {
                 check_client_auth(other, &setting)?;
-                let reason = format!("${} gives {key} another value", other.variable);
+                let reason = format!("${} sets {key} to a different value", other.variable);
                 if is_indispensable(key, value) {
                     return Err(refused(variable, "", &reason, "leave one of them out"));
                 }
@@ -272,7 +272,7 @@ impl Asked {
         let members = match value(&self.variables, "ZOO_SERVERS")? {
             Some(own) => {
                 if self.optional_value(ALIAS).is_some_and(|other| other != own) {
-                    self.remark(ALIAS, "$ZOO_SERVERS names the members");
+                    self.remark(ALIAS, "$ZOO_SERVERS takes precedence");
                 }
                 Some(own)
             }
@@ -297,7 +297,7 @@ impl Asked {
         if let Some(other) = value(&self.variables, ALIAS)? {
             let own = id.as_ref().or(self.variables.get("ZOO_MY_ID"));
             if own.is_some_and(|own| own.trim().parse::<i64>() != other.parse()) {
-                self.discard(ALIAS, "$ZOO_MY_ID or $ZOO_SERVER_ID gives another ID");
+                self.discard(ALIAS, "$ZOO_MY_ID or $ZOO_SERVER_ID sets a different ID");
             } else {
                 id = Some(other);
             }

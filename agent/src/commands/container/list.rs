@@ -34,8 +34,8 @@ fn lines_of_file(file: &Path) -> Result<Vec<String>, String> {
     let refuse = |reason: &str, remedy| {
         refused("ZOO_SERVERS", &format!("@{}", file.display()), reason, remedy)
     };
-    let text =
-        read(file).ok_or_else(|| refuse("it is no readable text", "mount the list there"))?;
+    let text = read(file)
+        .ok_or_else(|| refuse("not a readable text file", "mount the server list there"))?;
     servers::lines(&text).map_err(|error| refuse(&error.to_string(), servers::FORMAT_HINT))
 }
 
@@ -73,8 +73,8 @@ pub(super) fn at_start(
     let lists = [lines_of_file(file)?, lines_of_settings(&read(config).unwrap_or_default())];
     let id = id.or_else(|| stored_id(config));
     lists.into_iter().find(|list| includes_server(list, id, host)).ok_or_else(|| {
-        let reason = format!("no server in {} is {}", file.display(), host.name);
-        let remedy = "add it there; with the chart, set replicas by helm upgrade";
+        let reason = format!("no server in {} matches host {}", file.display(), host.name);
+        let remedy = "add it there; with the Helm chart, change replicas using helm upgrade";
         refused("ZOO_SERVERS", "", &reason, remedy)
     })
 }

@@ -25,8 +25,13 @@ pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
         && !secure::is_on(&requested.variables, secure::SASL)?
         && !applied.requires_login()
     {
-        let remedy = format!("set ${}=yes with its users, or leave it out", secure::SASL);
-        return Err(refused(variable, "", "it is off, and no login is required", &remedy));
+        let remedy = format!("set ${}=yes and configure users, or leave it out", secure::SASL);
+        return Err(refused(
+            variable,
+            "",
+            "it forbids anonymous clients, but no login is required",
+            &remedy,
+        ));
     }
 
     if let Some(error) = &requested.admin_switch_error
@@ -59,7 +64,7 @@ pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
 pub fn check_mounted(applied: &AppliedSettings, variables: &Variables) -> Result<(), String> {
     let refusal = |variable: &str, key: &str| {
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
-        Err(refused(variable, "", &reason, "set that up in the file, or leave this out"))
+        Err(refused(variable, "", &reason, "add that setting to the file, or unset the variable"))
     };
     for (switch, keys) in secure::SWITCHED_KEYS {
         if secure::is_on(variables, switch)? && !applied.enables_any(keys) {

@@ -203,8 +203,9 @@ fn refused(variable: &str, value: &str, reason: &str, remedy: &str) -> String {
 fn failed(path: &Path, variable: &str, error: &std::io::Error) -> String {
     let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
     let for_owner = if is_denied { ownership::remedy(path) } else { None };
-    let remedy =
-        for_owner.as_deref().unwrap_or("mount a volume there that the container's user may write");
+    let remedy = for_owner
+        .as_deref()
+        .unwrap_or("mount a volume there that the container's user can write to");
     refused(variable, "", &format!("{}: {error}", path.display()), remedy)
 }
 
@@ -433,14 +434,16 @@ fn determine_id(
     let path = data.join("myid");
     if path.exists() {
         let stored = stored_id(data).ok_or_else(|| {
-            let remedy = "write this server's number into it, or remove it";
-            refused("ZOO_DATA_DIR", "", &format!("{}: no whole number", path.display()), remedy)
+            let remedy = "write this server's ID to the file, or remove it";
+            refused("ZOO_DATA_DIR", "", &format!("{}: not a whole number", path.display()), remedy)
         })?;
         return match given {
             Some(id) if id != stored => {
-                let reason =
-                    format!("{} says {stored}: these are another member's data", path.display());
-                let remedy = "mount this member's volume, or give its number";
+                let reason = format!(
+                    "{} contains {stored}, so the data belongs to another member",
+                    path.display()
+                );
+                let remedy = "mount this member's volume, or correct the ID";
                 Err(refused("ZOO_MY_ID", &id.to_string(), &reason, remedy))
             }
             _ => Ok(stored),
@@ -463,8 +466,9 @@ fn determine_id(
     match by_ordinal.filter(|id| members.iter().any(|member| member.id == *id)) {
         Some(id) => Ok(id),
         None => {
-            let reason = format!("not given, and no server in $ZOO_SERVERS is {}", host.name);
-            Err(refused("ZOO_MY_ID", "", &reason, "give the N of this server's server.N"))
+            let reason =
+                format!("not set, and no server in $ZOO_SERVERS matches host {}", host.name);
+            Err(refused("ZOO_MY_ID", "", &reason, "set it to the N of this server's server.N line"))
         }
     }
 }

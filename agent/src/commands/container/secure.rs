@@ -180,15 +180,16 @@ impl Secure {
         };
 
         if !store("keyStore", key, key_password)? {
-            let remedy = "name the file with the server's certificate and key";
-            return Err(refused(key, "", "not given, and TLS needs it", remedy));
+            let remedy = "set it to the file that contains the server's certificate and key";
+            return Err(refused(key, "", "not set, but TLS requires it", remedy));
         }
         let needs_trust = auth == PEER_AUTH || !client_auth.eq_ignore_ascii_case("none");
         if !store("trustStore", trust, trust_password)? && needs_trust {
-            let reason = "not given, and the other side has to show a certificate";
+            let reason = "not set, but it is required to verify certificates";
             let alternative =
                 if auth == TLS_AUTH { ", or set $ZOO_TLS_CLIENT_AUTH=none" } else { "" };
-            let remedy = format!("name the file with the certificates of the CA{alternative}");
+            let remedy =
+                format!("set it to the file that contains the CA certificates{alternative}");
             return Err(refused(trust, "", reason, &remedy));
         }
         Ok(())
@@ -221,8 +222,9 @@ impl Secure {
     /// Configures SASL between servers, and makes it mandatory in both directions.
     fn add_quorum(&mut self, variables: &Variables, conf: &Path) -> Result<(), String> {
         let required = |name, description: &str| {
-            let remedy = format!("give {description} by which this server joins the others");
-            value(variables, name)?.ok_or_else(|| refused(name, "", "not given", &remedy))
+            let remedy =
+                format!("set it to {description} that this server uses to log in to its peers");
+            value(variables, name)?.ok_or_else(|| refused(name, "", "not set", &remedy))
         };
         let user = required(OWN_USER, "the user")?;
         let password = required(OWN_PASSWORD, "the password")?;
@@ -231,8 +233,8 @@ impl Secure {
         passwords.extend(others.iter().map(|(_, password)| (QUORUM_PASSWORDS, password)));
         for (name, password) in passwords {
             if password.contains("${") {
-                let remedy = "leave the two characters ${ out of the password";
-                return Err(refused(name, "", "a JAAS file has a property there", remedy));
+                let remedy = "choose a password without those characters";
+                return Err(refused(name, "", "JAAS treats ${ as a property reference", remedy));
             }
         }
 
@@ -323,21 +325,21 @@ fn users(
 
     if users.is_empty() {
         let remedy =
-            format!("name them between commas, and give their passwords by ${passwords_variable}");
-        let reason = format!("not given, and no {role} could authenticate");
+            format!("set it to a comma-separated user list, and set ${passwords_variable}");
+        let reason = format!("not set, so no {role} could authenticate");
         return Err(refused(users_variable, "", &reason, &remedy));
     }
     if users.len() != passwords.len() {
         let reason = format!("{} passwords for {} users", passwords.len(), users.len());
-        let remedy = "give one for each user; a comma, semicolon or blank ends a password";
+        let remedy = "provide one password per user, separated by commas, semicolons or spaces";
         return Err(refused(passwords_variable, "", &reason, remedy));
     }
     if let Some(invalid) = users.iter().find(|name| name.contains(':') || name.starts_with('#')) {
-        let remedy = "leave out the colon, or the # at the beginning";
+        let remedy = "remove any colon or leading #";
         return Err(refused(
             users_variable,
             "",
-            &format!("{invalid} cannot be a user's name"),
+            &format!("{invalid} cannot be a user name"),
             remedy,
         ));
     }
@@ -357,7 +359,7 @@ pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String
         Some(Given::File(path)) => read(&path).ok_or_else(|| {
             let name = format!("{name}_FILE");
             let path = path.display().to_string();
-            refused(&name, &path, "it cannot be read as a text", "name a file with the value")
+            refused(&name, &path, "not a readable text file", "check the path and its permissions")
         })?,
     };
     Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
@@ -367,7 +369,7 @@ pub fn value(variables: &Variables, name: &str) -> Result<Option<String>, String
 /// a security feature.
 pub fn is_on(variables: &Variables, name: &str) -> Result<bool, String> {
     let text = value(variables, name)?.unwrap_or_default();
-    parse_switch(&text).ok_or_else(|| refused(name, &text, "neither yes nor no", "give yes or no"))
+    parse_switch(&text).ok_or_else(|| refused(name, &text, "not a boolean", "set it to yes or no"))
 }
 
 /// Parses the value of a switch. An empty value means off.
@@ -429,15 +431,15 @@ mod tests {
         let on = (SASL, "yes");
         let users = (USERS, "ann,bob");
         for (given, prefix) in [
-            (vec![(TLS, "yes")], "$ZOO_TLS_CLIENT_KEYSTORE_FILE: not given, and TLS needs it; "),
-            (vec![(TLS, "yes"), (KEY_STORE, "/k")], "$ZOO_TLS_CLIENT_TRUSTSTORE_FILE: not given"),
-            (vec![(TLS, "ture")], "$ZOO_TLS_CLIENT_ENABLE=ture: neither yes nor no; "),
-            (vec![on], "$ZOO_SERVER_USERS: not given, "),
+            (vec![(TLS, "yes")], "$ZOO_TLS_CLIENT_KEYSTORE_FILE: not set, but TLS requires it; "),
+            (vec![(TLS, "yes"), (KEY_STORE, "/k")], "$ZOO_TLS_CLIENT_TRUSTSTORE_FILE: not set"),
+            (vec![(TLS, "ture")], "$ZOO_TLS_CLIENT_ENABLE=ture: not a boolean; "),
+            (vec![on], "$ZOO_SERVER_USERS: not set, "),
             (vec![on, users, (PASSWORDS, "hidden")], "$ZOO_SERVER_PASSWORDS: 1 passwords for 2 "),
             (vec![on, (USERS, "a:b"), (PASSWORDS, "hidden")], "$ZOO_SERVER_USERS: a:b cannot be"),
             (
                 vec![on, users, ("ZOO_SERVER_PASSWORDS_FILE", "/none")],
-                "$ZOO_SERVER_PASSWORDS_FILE=/none: it cannot be read as a text; ",
+                "$ZOO_SERVER_PASSWORDS_FILE=/none: not a readable text file; ",
             ),
         ] {
             let error = generated_lines(&given).unwrap_err();
@@ -488,9 +490,9 @@ mod tests {
         assert_eq!(lines[0], "java.security.auth.login.config=/d/conf/quorum-jaas");
         assert_eq!(lines[3], "quorum.auth.serverRequireSasl=true");
         for (without, prefix) in [
-            (1, "$ZOO_QUORUM_LEARNER_USER: not given; "),
-            (2, "$ZOO_QUORUM_LEARNER_PASSWORD: not given; "),
-            (3, "$ZOO_QUORUM_SERVER_USERS: not given, and no server could authenticate; "),
+            (1, "$ZOO_QUORUM_LEARNER_USER: not set; "),
+            (2, "$ZOO_QUORUM_LEARNER_PASSWORD: not set; "),
+            (3, "$ZOO_QUORUM_SERVER_USERS: not set, so no server could authenticate; "),
             (4, "$ZOO_QUORUM_SERVER_PASSWORDS: 0 passwords for 2 users; "),
         ] {
             let mut given = given.to_vec();

@@ -139,7 +139,7 @@ fn variables_become_settings_and_extra_ones_stand_last() {
     let text = volume.settings();
     assert!(text.contains("tickTime=500\n") && text.contains("whitelist=srvr, mntr\n"), "{text}");
     assert!(text.ends_with("snapCount=5000\nsyncLimit=9\n"), "{text}");
-    assert!(!text.contains("clientPort"), "it stands in the line: {text}");
+    assert!(!text.contains("clientPort"), "the server line already has the port: {text}");
     assert_eq!(volume.id().as_deref(), Some("2\n"));
     // A changed variable takes effect on the old volume.
     volume.prepare(&[given[1], ("ZOO_TICK_TIME", "700")], "box").unwrap();
@@ -164,7 +164,7 @@ fn other_images_variables_are_understood_or_refused() {
     let list = ("ZOO_SERVERS", "zk1:2888:3888::1,zk2:2888:3888::2,zk3:2888:3888::3");
     let login = [list, ("ZOO_SERVER_ID", "3"), ("ZOO_TLS_QUORUM_ENABLE", "yes")];
     let error = volume.prepare(&login, "box").unwrap_err();
-    assert!(error.starts_with("$ZOO_TLS_QUORUM_KEYSTORE_FILE: not given"), "{error}");
+    assert!(error.starts_with("$ZOO_TLS_QUORUM_KEYSTORE_FILE: not set"), "{error}");
     let error = volume.prepare(&[("ZOO_SERVERS", "zk1:2181")], "box").unwrap_err();
     assert!(error.starts_with("$ZOO_SERVERS: zk1:2181: it is not a server address; "), "{error}");
     assert_eq!(volume.id(), None);
@@ -252,7 +252,7 @@ fn data_on_another_images_volume_is_not_left_behind() {
     let check = || directories::check_other_volumes(own.0.path(), &[other.0.path()]);
     assert_eq!(check(), Ok(()));
     other.store("version-2/snapshot.0");
-    assert!(check().unwrap_err().starts_with("$ZOO_DATA_DIR: not given"));
+    assert!(check().unwrap_err().starts_with("$ZOO_DATA_DIR: not set"));
     own.store("zk-agent/identity");
     assert_eq!(check(), Ok(()));
 }
@@ -277,9 +277,13 @@ fn mistakes_name_the_variable() {
     let volume = TestVolume::new();
     let three = ("ZOO_SERVERS", THREE_SERVERS);
     for (given, host, prefix) in [
-        (vec![three], "box", "$ZOO_MY_ID: not given, and no server in $ZOO_SERVERS is box; "),
-        (vec![three], "box-9", "$ZOO_MY_ID: not given"),
-        (vec![three, ("ZOO_MY_ID", "one")], "box", "$ZOO_MY_ID=one: no whole number; "),
+        (
+            vec![three],
+            "box",
+            "$ZOO_MY_ID: not set, and no server in $ZOO_SERVERS matches host box; ",
+        ),
+        (vec![three], "box-9", "$ZOO_MY_ID: not set"),
+        (vec![three, ("ZOO_MY_ID", "one")], "box", "$ZOO_MY_ID=one: not a whole number; "),
         (vec![("ZOO_TICK_TIME", "2s")], "box", "$ZOO_TICK_TIME: tickTime=2s: "),
         (
             vec![("ZOO_SERVERS", "server.1=a"), ("ZOO_MY_ID", "1")],
@@ -290,11 +294,11 @@ fn mistakes_name_the_variable() {
     ] {
         let error = volume.prepare(&given, host).unwrap_err();
         assert!(error.starts_with(prefix), "{given:?}: {error}");
-        assert_eq!(volume.id(), None, "{given:?} left a mark");
+        assert_eq!(volume.id(), None, "{given:?} left a myid file behind");
     }
     volume.prepare(&[three, ("ZOO_MY_ID", "1")], "box").unwrap();
     let error = volume.prepare(&[three, ("ZOO_MY_ID", "2")], "box").unwrap_err();
-    assert!(error.starts_with("$ZOO_MY_ID=2: ") && error.contains("says 1"), "{error}");
+    assert!(error.starts_with("$ZOO_MY_ID=2: ") && error.contains("contains 1"), "{error}");
 }
 
 #[test]
@@ -326,7 +330,7 @@ fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
     let new = TestVolume::new();
     let file = stays.0.path().join("list");
     let given = [("ZOO_SERVERS", &*format!("@{}", file.display()))];
-    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("no readable text"));
+    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("not a readable text file"));
     for list in [THREE_SERVERS, "\u{feff}server.1=zk-0.zk:2888:3888;2181\r\n"] {
         fs::write(&file, list).unwrap();
         stays.prepare(&given, "zk-0").unwrap();
@@ -335,7 +339,7 @@ fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
     let text = stays.settings();
     assert!(!text.contains("server.2") && text.contains("standaloneEnabled=false"), "{text}");
     assert!(leaves.settings().contains("server.3"));
-    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("is zk-2; add it there"));
+    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("host zk-2; add it there"));
     assert_eq!(new.id(), None);
 }
 

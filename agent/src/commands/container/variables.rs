@@ -18,12 +18,12 @@ pub fn is_service_link(name: &str, value: &str) -> bool {
 /// # Errors
 /// Fails if a value is not a whole number, or if both are set and differ.
 pub fn id(official: Option<&str>, other: Option<&str>) -> Result<Option<i64>, String> {
-    const REMEDY: &str = "give the N of this server's server.N";
+    const REMEDY: &str = "set it to the N of this server's server.N line";
     let parse = |name: &str, text: Option<&str>| match text {
         None => Ok(None),
         Some(text) => {
             let id = text.parse::<i64>().map(Some);
-            id.map_err(|_| super::refused(name, text, "no whole number", REMEDY))
+            id.map_err(|_| super::refused(name, text, "not a whole number", REMEDY))
         }
     };
     let official = parse("ZOO_MY_ID", official)?;
@@ -53,7 +53,7 @@ mod tests {
         assert_eq!(id(Some("2"), Some("2")), Ok(Some(2)));
         assert!(id(Some("1"), Some("2")).unwrap_err().starts_with("$ZOO_SERVER_ID=2: "));
         assert!(
-            id(Some("one"), None).unwrap_err().starts_with("$ZOO_MY_ID=one: no whole number; ")
+            id(Some("one"), None).unwrap_err().starts_with("$ZOO_MY_ID=one: not a whole number; ")
         );
     }
 }

@@ -25,7 +25,7 @@ const CONSECUTIVE_POLLS: usize = 3;
 pub fn await_list(list: &str, leaving: Option<&str>, report: fn(&str)) -> Result<(), String> {
     let lines = server_lines(list)?;
     if lines.is_empty() {
-        return Err("$ZOO_SERVERS: not given; give the list to wait for".to_owned());
+        return Err("$ZOO_SERVERS: not set; set it to the membership to wait for".to_owned());
     }
 
     let mut successes = 0;
@@ -39,7 +39,7 @@ pub fn await_list(list: &str, leaving: Option<&str>, report: fn(&str)) -> Result
                 |count: &Option<usize>| count.map_or("no answer".into(), |count| count.to_string());
             let counts = voters.iter().map(describe).collect::<Vec<_>>().join(", ");
             report(&format!(
-                "waiting for {} voters; the servers report by mntr: {counts}",
+                "waiting for {} voters; voter counts reported by mntr: {counts}",
                 lines.len()
             ));
         }
@@ -91,8 +91,8 @@ mod tests {
         assert!(is_done(&[Some(3); 3], None));
         assert!(!is_done(&[Some(3), Some(3), None], None));
         assert!(is_done(&[Some(3), Some(3), None], Some(true)));
-        assert!(is_done(&[Some(1), None, None], Some(false)), "it grows");
-        assert!(!is_done(&[Some(3), Some(5), None], Some(false)), "DNS may be late");
+        assert!(is_done(&[Some(1), None, None], Some(false)), "the ensemble is growing");
+        assert!(!is_done(&[Some(3), Some(5), None], Some(false)), "DNS may be out of date");
         assert!(!is_done(&[None], Some(true)));
         assert!(is_done(&[None], Some(false)));
     }

@@ -111,7 +111,7 @@ fn scan(image: &Vec<u8>) -> Result<(TxnList, Outcome), String> {
 /// Asserts that between `acked` and `written` transactions were recovered, all of them intact.
 fn check(recovered: &[(i64, Vec<u8>)], acked: i64, written: i64, bytes: fn(i64) -> usize) {
     let count = recovered.len() as i64;
-    assert!(count >= acked, "{count} txns are left of {acked} acknowledged");
+    assert!(count >= acked, "only {count} of {acked} acknowledged transactions survived");
     assert!(count <= written, "{count} txns, but only {written} were written");
     for (index, (zxid, txn_bytes)) in recovered.iter().enumerate() {
         assert_eq!(*zxid, index as i64 + 1);

@@ -201,7 +201,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     let agent_dir = test.path().join("zk-agent");
     let deadline = Instant::now() + PATIENCE;
     while list_segments(&agent_dir).unwrap().len() < 2 {
-        assert!(Instant::now() < deadline, "the next segment is made ahead");
+        assert!(Instant::now() < deadline, "the next segment was not preallocated");
         std::thread::sleep(Duration::from_millis(2));
     }
     let obstacle = block_third_segment(&test);
@@ -209,7 +209,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
     let mut last = 0;
     let mut reports = Vec::new();
     while !reports.contains(&Report::Space(false)) {
-        assert!(last < 4000, "2 MiB are refused before they are full");
+        assert!(last < 4000, "writes should be refused before the segments are full");
         reports.clear();
         for _ in 0..10 {
             last += 1;
@@ -346,7 +346,7 @@ fn no_txn_is_acknowledged_into_a_removed_segment() {
         log.write(1..=10, 1000);
         let deadline = Instant::now() + PATIENCE;
         while list_segments(dir.logs()).unwrap().len() < 2 {
-            assert!(Instant::now() < deadline, "the next segment is made ahead");
+            assert!(Instant::now() < deadline, "the next segment was not preallocated");
             std::thread::sleep(Duration::from_millis(2));
         }
         for serial in removed {

@@ -182,7 +182,7 @@ impl OperatorScenario {
         fs::create_dir_all(&obstacle).unwrap();
         move_data(&new, Some(&old.data_dir), None).unwrap_err();
         fs::remove_dir(obstacle).unwrap();
-        assert!(start(old).is_err() && start(&new).is_err(), "a start amid a move");
+        assert!(start(old).is_err() && start(&new).is_err(), "started during an unfinished move");
         true
     }
 
@@ -335,7 +335,7 @@ fn an_idle_log_gets_a_mark() {
         {
             return;
         }
-        assert!(began.elapsed() < crate::testing::PATIENCE, "no mark, or no extent");
+        assert!(began.elapsed() < crate::testing::PATIENCE, "the mark or extent was not written");
         std::thread::sleep(crate::disk::log::writer::IDLE);
     }
 }

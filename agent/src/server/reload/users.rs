@@ -64,7 +64,9 @@ fn read_if_changed(
     match settings::load(source) {
         Ok(settings) => (current, Some(Box::new(settings))),
         Err(refusal) => {
-            log::error!("settings: users_refused reason=\"{refusal}\" (the old ones stay)");
+            log::error!(
+                "settings: users_refused reason=\"{refusal}\" (keeping the previous users)"
+            );
             (if refusal.may_pass { None } else { current }, None)
         }
     }

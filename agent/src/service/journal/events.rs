@@ -95,7 +95,7 @@ mod tests {
         let ids: BTreeSet<u128> = EVENTS.iter().map(|(id, _)| *id).collect();
         assert_eq!(ids.len(), EVENTS.len());
         for (id, prefix) in EVENTS {
-            assert_eq!(id_of(prefix), Some(*id), "{prefix}: another one begins like it");
+            assert_eq!(id_of(prefix), Some(*id), "{prefix} matches another event's prefix");
         }
     }
 }

@@ -228,16 +228,16 @@ mod tests {
     fn a_full_journal_keeps_nobody_waiting() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
-        assert!(Journal::at(&path).is_err(), "nobody listens");
+        assert!(Journal::at(&path).is_err(), "nothing is listening yet");
         let listener = UnixDatagram::bind(&path).unwrap();
         let journal = Journal::at(&path).unwrap();
         let entry = [b'x'; LINE_BYTES_MAX + 1024];
         let accepted = (0..10_000).take_while(|_| journal.put(&entry)).count();
         assert!((1..10_000).contains(&accepted), "{accepted} entries fit");
         let mut buffer = [0; 64];
-        assert_eq!(listener.recv(&mut buffer).unwrap(), 0, "the empty one comes first");
-        assert_eq!(listener.recv(&mut buffer).unwrap(), buffer.len(), "cut to the buffer");
-        assert!(journal.put(b"MESSAGE=x\n"), "there is room again");
+        assert_eq!(listener.recv(&mut buffer).unwrap(), 0, "the empty probe comes first");
+        assert_eq!(listener.recv(&mut buffer).unwrap(), buffer.len(), "the entry is truncated");
+        assert!(journal.put(b"MESSAGE=x\n"), "the socket has space again");
     }
 
     #[test]

@@ -31,7 +31,7 @@ rollback_() {
 scale_() {
     install && write && watch_leaders
     k scale sts zk --replicas=5
-    is_refused() { k logs zk-4 | grep 'set replicas by helm upgrade'; }
+    is_refused() { k logs zk-4 | grep 'change replicas using helm upgrade'; }
     within 90 is_refused || fault "zk-4 does not name the remedy"
     has_voters 3 || fault "$(voters) voters"
     k scale sts zk --replicas=1
