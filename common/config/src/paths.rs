@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::stored_data::{AGENT_SUBDIRECTORY, ZOOKEEPER_SUBDIRECTORY};
 use crate::values::{Refusal, Values};
 
-/// The subdirectories that hold a database: Apache's and ours.
+/// The subdirectories in which ZooKeeper and zk-agent store their data.
 const DATABASES: [&str; 2] = [ZOOKEEPER_SUBDIRECTORY, AGENT_SUBDIRECTORY];
 
 /// Returns the directory named by `key`, or `None` if the value is missing or empty.

@@ -3,21 +3,23 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use zk_config::stored_data;
+
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::files::{make_dir, names, own_like};
 use crate::sys::date::Date;
 use crate::sys::file::{FileLock, try_lock};
 
 /// The name of zk-agent's subdirectory in both `dataDir` and `dataLogDir`.
-pub const OURS: &str = "zk-agent";
+pub const OURS: &str = stored_data::AGENT_SUBDIRECTORY;
 /// The name of ZooKeeper's subdirectory.
-pub const APACHES: &str = "version-2";
+pub const APACHES: &str = stored_data::ZOOKEEPER_SUBDIRECTORY;
 /// The file name prefix of log segments.
-pub const LOG_PREFIX: &str = "log-";
+pub const LOG_PREFIX: &str = stored_data::AGENT_LOG_PREFIX;
 /// The file name prefix of snapshots.
 pub const SNAPSHOT_PREFIX: &str = "snapshot-";
 /// The name of the lock file.
-pub const LOCK: &str = "lock";
+pub const LOCK: &str = stored_data::LOCK_FILE;
 /// The name of the file that identifies a data directory.
 pub const IDENTITY: &str = "identity";
 /// The name of the file that stores the accepted and current epochs.
