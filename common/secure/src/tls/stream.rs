@@ -525,9 +525,12 @@ impl TlsStream {
             self.handshake.bytes > HANDSHAKE_BYTES_MAX
         };
         if is_too_long && matches!(self.read_state, ReadState::Open) {
-            self.fail(Error::new(
-                "the peer's handshake is longer than 64 KB; shorten its certificate chain",
-            ));
+            let message = if self.is_open() {
+                "the peer sent a TLS message longer than 128 KB after the handshake"
+            } else {
+                "the peer's handshake is longer than 64 KB; shorten its certificate chain"
+            };
+            self.fail(Error::new(message));
         }
     }
 
