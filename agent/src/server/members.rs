@@ -66,7 +66,7 @@ impl Membership {
     }
 
     /// Saves a proposed membership. Returns false if the disk is full, in which case no later
-    /// transaction may be logged until [`Self::write_again`] returns true.
+    /// transaction may be logged until `retry_writes` returns true.
     ///
     /// # Errors
     /// Fails on any other write error. The server must then stop, because it would not know the

@@ -5,9 +5,9 @@
 //! and amount of work in a turn, but makes no protocol decisions.
 //!
 //! Each component owns its state and is independent of the loop. Its `deadline_ms` method returns
-//! the time when it next has work, or [`AT_ONCE`]. [`Server`] connects the components: `events`
-//! feeds the core, `effects` dispatches the core's output, and `operations` handles signals and
-//! admin requests.
+//! the time when it next has work, or `AT_ONCE`. `RunningServer` connects the components: `events`
+//! feeds the core, `effects` dispatches its output, and `control` handles signals and admin
+//! requests.
 
 mod core;
 mod sasl;
