@@ -114,12 +114,7 @@ fn back(ensemble: &mut Ensemble, disk: Disk, number: usize) {
     println!("back {number}, {disk:?}: {whole} ms; writes p50 {middle:.2} worst {worst:.1} ms");
 }
 
-pub fn main() -> ExitCode {
-    let number = |at, usual: usize| std::env::args().nth(at).map_or(Ok(usual), |text| text.parse());
-    let (Ok(rounds @ 1..), Ok(znodes)) = (number(2, 20), number(3, 0)) else {
-        eprintln!("usage: zk-test failover [ROUNDS [ZNODES]], with at least one round");
-        return ExitCode::from(2);
-    };
+pub fn main(rounds: usize, znodes: usize) -> ExitCode {
     let voter = (Kind::Ours, "participant");
     let mut ensemble = Ensemble::start(&[voter, voter, voter], &[]);
     load(&mut ensemble, znodes);

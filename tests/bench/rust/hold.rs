@@ -60,16 +60,7 @@ impl Drop for Libraries {
     }
 }
 
-pub fn main() -> ExitCode {
-    let number = |at, usual: usize| std::env::args().nth(at).map_or(Ok(usual), |text| text.parse());
-    let (Ok(clients @ 3..), Ok(rounds @ 1..), Ok(znodes)) =
-        (number(2, 10_000), number(3, 100), number(4, 0))
-    else {
-        eprintln!(
-            "usage: zk-test hold [CLIENTS [ROUNDS [ZNODES]]], with 3 clients and a round at least"
-        );
-        return ExitCode::from(2);
-    };
+pub fn main(clients: usize, rounds: usize, znodes: usize) -> ExitCode {
     let members = Member::all(&[(Kind::Ours, "participant"); 3]);
     let mut ensemble = Ensemble::start_with(&members, |_, options| options.managed());
     load(&mut ensemble, znodes);
@@ -115,19 +106,12 @@ pub fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-pub fn crowd() -> ExitCode {
-    let mut words = std::env::args().skip(2);
-    let count = words.next().and_then(|word| word.parse().ok());
-    let addresses: Result<Vec<SocketAddr>, _> = words.map(|word| word.parse()).collect();
-    let (Some(count), Ok(addresses)) = (count, addresses) else {
-        eprintln!("usage: zk-test crowd CLIENTS ADDRESS...");
-        return ExitCode::from(2);
-    };
-    if addresses.is_empty() || count < addresses.len() {
-        eprintln!("zk-test crowd: name an address, and a client for each");
+pub fn crowd(count: usize, addresses: &[SocketAddr]) -> ExitCode {
+    if count < addresses.len() {
+        eprintln!("zk-test crowd: there must be at least one client for each address");
         return ExitCode::from(2);
     }
-    let crowd = Crowd::start(&addresses, count, PERIOD);
+    let crowd = Crowd::start(addresses, count, PERIOD);
     for _ in std::io::stdin().lines() {
         println!("{}", Noticed::sum(&crowd.take()));
     }

@@ -183,16 +183,8 @@ pub(crate) fn resident_bytes(server: &Server) -> usize {
 
 /// zk-test reconnect [CLIENTS]: measures what 10,000 clients with certificates cost the server of `$ZK_AGENT_BIN`, while they are
 /// idle and when all come back at once. Ends with 1 when a session has expired.
-pub fn main() -> ExitCode {
-    let clients = std::env::args().nth(2).map_or(Ok(10_000), |text| text.parse());
-    let clients = clients.map_err(|_| "usage: zk-test reconnect [CLIENTS]".to_owned());
-    let report = match clients.map(|clients| run(clients, TIMEOUT_MS)) {
-        Ok(report) => report,
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::FAILURE;
-        }
-    };
+pub fn main(clients: usize) -> ExitCode {
+    let report = run(clients, TIMEOUT_MS);
     let sizes = [report.empty_bytes, report.idle_bytes, report.after_bytes];
     let [empty, idle, after] = sizes.map(|bytes| bytes as f64 / 1e6);
     println!(

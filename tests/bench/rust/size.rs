@@ -229,9 +229,7 @@ fn print_waits(when: &str, Waits { took, read, write }: Waits) {
     println!("other clients {when} ({took:.2?}): worst read {read:.1?}, worst write {write:.1?}");
 }
 
-fn run() -> Result<(), String> {
-    let znodes = std::env::args().nth(2).map_or(Some(1_000_000), |text| text.parse().ok());
-    let znodes = znodes.filter(|znodes| *znodes > 0).ok_or("usage: zk-test size [ZNODES]")?;
+fn run(znodes: usize) {
     let report = standalone(znodes, REQUESTS);
     println!("{znodes} znodes; resident, empty: {:.1} MB", report.empty_bytes as f64 / 1e6);
     for (when, bytes) in [("online", report.online_bytes), ("restarted", report.restarted_bytes)] {
@@ -247,7 +245,6 @@ fn run() -> Result<(), String> {
     print_waits("without a snapshot", report.calm);
     print_waits("during a snapshot", report.snapshot);
     print_waits("while a new learner catches up", new_learner(znodes));
-    Ok(())
 }
 
 /// zk-test size [ZNODES]: measures the server of `$ZK_AGENT_BIN` with a million znodes of 100 bytes, or as many as
@@ -255,6 +252,7 @@ fn run() -> Result<(), String> {
 /// need 6 GB of memory, and 10 GB in the directory for temporary files.
 ///
 /// A measurement to look at, not a test: it holds for the machine and the build it ran on.
-pub fn main() -> ExitCode {
-    run().map_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+pub fn main(znodes: usize) -> ExitCode {
+    run(znodes);
+    ExitCode::SUCCESS
 }

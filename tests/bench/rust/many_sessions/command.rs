@@ -3,43 +3,35 @@
 //!
 //! The times are a measurement to look at, not a test: they hold for the machine and the build.
 
+use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use crate::bench::many_sessions::{self, Plan, Report};
 
-const USAGE: &str = "usage: zk-test many-sessions [OPTION]...
-  --sessions N      the size of the load; 100000 by default
-  --timeout-ms MS   the timeout of its sessions; 30000 by default
-  --nice            run the load at the lowest priority, so that the probe measures the servers
-  --vanish          at the end let the sessions expire, instead of closing them
-  --per-process N   the most connections in one process; by default what open files allow
-  --rest-ms MS      idle time before the last reading of memory; 5000 by default";
-
-fn plan(arguments: &[String]) -> Option<Plan> {
-    let mut plan = Plan {
-        program: std::env::current_exe().ok()?,
-        sessions: 100_000,
-        timeout_ms: 30_000,
-        per_process: None,
-        nice: false,
-        vanishes: false,
-        rest: Duration::from_secs(5),
-    };
-    let mut arguments = arguments.iter();
-    while let Some(name) = arguments.next() {
-        let mut number = || arguments.next()?.parse::<i32>().ok().filter(|number| *number > 0);
-        match name.as_str() {
-            "--sessions" => plan.sessions = number()? as usize,
-            "--timeout-ms" => plan.timeout_ms = number()?,
-            "--nice" => plan.nice = true,
-            "--vanish" => plan.vanishes = true,
-            "--per-process" => plan.per_process = Some(number()? as usize),
-            "--rest-ms" => plan.rest = Duration::from_millis(number()? as u64),
-            _ => return None,
-        }
-    }
-    Some(plan)
+#[derive(clap::Args)]
+pub struct ManySessionsArgs {
+    /// Number of sessions
+    #[arg(long, default_value = "100000")]
+    sessions: NonZeroUsize,
+    /// Session timeout
+    #[arg(long, default_value_t = 30_000, value_parser = clap::value_parser!(i32).range(1..))]
+    timeout_ms: i32,
+    /// Run the load at the lowest priority, so that the probe measures only the servers
+    #[arg(long)]
+    nice: bool,
+    /// Let the sessions expire at the end instead of closing them
+    #[arg(long)]
+    vanish: bool,
+    /// Maximum number of connections per process (derived from the open file limit by default)
+    #[arg(long, value_name = "N")]
+    per_process: Option<NonZeroUsize>,
+    /// Idle time before the final memory measurement
+    #[arg(long, default_value_t = 5_000)]
+    rest_ms: u64,
+    /// Run as a worker process with these arguments
+    #[arg(long, hide = true, num_args = 1.., allow_hyphen_values = true)]
+    worker: Vec<String>,
 }
 
 fn latencies(ascending: &[Duration]) -> String {
@@ -77,15 +69,20 @@ fn print(plan: &Plan, report: &Report) {
     }
 }
 
-pub fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(2).collect();
-    if arguments.first().is_some_and(|first| first == "--worker") {
-        many_sessions::worker::run(&arguments[1..]);
+pub fn main(args: &ManySessionsArgs) -> ExitCode {
+    if !args.worker.is_empty() {
+        many_sessions::worker::run(&args.worker);
         return ExitCode::SUCCESS;
     }
-    let Some(plan) = plan(&arguments) else {
-        eprintln!("{USAGE}");
-        return ExitCode::from(2);
+
+    let plan = Plan {
+        program: std::env::current_exe().expect("cannot locate the running executable"),
+        sessions: args.sessions.get(),
+        timeout_ms: args.timeout_ms,
+        per_process: args.per_process.map(NonZeroUsize::get),
+        nice: args.nice,
+        vanishes: args.vanish,
+        rest: Duration::from_millis(args.rest_ms),
     };
     let report = many_sessions::run(&plan);
     print(&plan, &report);

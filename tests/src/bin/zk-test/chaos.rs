@@ -1,6 +1,6 @@
-//! zk-test chaos --servers N --seconds S [--seed N]: real servers in namespaces, and everything that can go
-//! wrong with them. Started by `tests/faults/chaos/run.sh`, which gives it namespaces of its own.
-//! With `--ensemble NAME --output DIR` it runs one trial for `zk-test compare`.
+//! `zk-test chaos` injects faults into real servers.
+//!
+//! Start it with `tests/faults/chaos/run.sh`, which creates the namespaces that it needs.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -11,40 +11,48 @@ use zk_tests::chaos::compare::schedule::FaultSchedule;
 use zk_tests::chaos::compare::trial;
 use zk_tests::chaos::run::{Options, run};
 
-pub fn main() -> ExitCode {
-    let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
-    let mut options = Options {
-        seed: clock.as_secs(),
-        duration: Duration::from_secs(60),
-        servers: 3,
+#[derive(clap::Args)]
+pub struct ChaosArgs {
+    /// Number of servers
+    #[arg(long, default_value_t = 3)]
+    servers: usize,
+    /// Duration of the run
+    #[arg(long, default_value_t = 60)]
+    seconds: u64,
+    /// Random seed (defaults to the current time)
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Run one trial of `zk-test compare` on this ensemble: zookeeper, previous or build
+    #[arg(long, requires = "output", value_parser = parse_subject)]
+    ensemble: Option<TestSubject>,
+    /// Directory for the results of the trial
+    #[arg(long, value_name = "DIR")]
+    output: Option<PathBuf>,
+}
+
+fn parse_subject(name: &str) -> Result<TestSubject, &'static str> {
+    TestSubject::named(name).ok_or("expected zookeeper, previous or build")
+}
+
+pub fn main(args: &ChaosArgs) -> ExitCode {
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock should be later than 1970");
+    let seed = args.seed.unwrap_or(now.as_secs());
+    let options = Options {
+        seed,
+        duration: Duration::from_secs(args.seconds),
+        servers: args.servers,
         binary: std::env::var_os("ZK_AGENT_BIN")
             .map(PathBuf::from)
-            .expect("start it by tests/faults/chaos/run.sh"),
-        python: None,
+            .expect("ZK_AGENT_BIN is not set; start this test with tests/faults/chaos/run.sh"),
+        python: std::env::var_os("KAZOO_VENV").map(|venv| Path::new(&venv).join("bin/python")),
     };
-    options.python = std::env::var_os("KAZOO_VENV").map(|venv| Path::new(&venv).join("bin/python"));
-    let mut subject = None;
-    let mut output = None;
-    let mut arguments = std::env::args().skip(2);
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().unwrap_or_else(|| panic!("{name} needs a value"));
-        let number = || value.parse::<u64>().unwrap_or_else(|_| panic!("{name} wants a number"));
-        match name.as_str() {
-            "--seed" => options.seed = number(),
-            "--seconds" => options.duration = Duration::from_secs(number()),
-            "--servers" => options.servers = number() as usize,
-            "--ensemble" => subject = Some(TestSubject::named(&value).expect("a known ensemble")),
-            "--output" => output = Some(PathBuf::from(value)),
-            other => panic!("{other} is not known"),
-        }
-    }
-    if let Some(subject) = subject {
-        let schedule = FaultSchedule::new(options.seed, options.servers);
-        trial::run(&schedule, subject, &output.expect("--ensemble needs --output"));
+
+    if let (Some(subject), Some(output)) = (args.ensemble, &args.output) {
+        trial::run(&FaultSchedule::new(seed, args.servers), subject, output);
         return ExitCode::SUCCESS;
     }
-    // Whatever is wrong anywhere ends the run, and everything with it.
-    let seed = options.seed;
+
+    // A failed check panics. Catch the panic to print the options that reproduce the run.
     match std::panic::catch_unwind(|| run(&options)) {
         Ok(summary) => println!("chaos: {summary:?}"),
         Err(_) => {

@@ -1,5 +1,6 @@
-//! `zk-test compare`: the same faults on ZooKeeper, the previous release and this build.
-//! `tests/faults/chaos/compare.sh` starts it, and the README beside that script describes the options.
+//! `zk-test compare` injects the same faults into ZooKeeper, the previous release and this build.
+//!
+//! Start it with `tests/faults/chaos/compare.sh`. See the README next to that script for details.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -10,39 +11,55 @@ use zk_tests::chaos::compare::results::ResultStore;
 use zk_tests::chaos::compare::schedule::FaultSchedule;
 use zk_tests::program;
 
-pub fn main() -> ExitCode {
-    let mut results = None;
-    let mut first_seed = 1;
-    let mut count = 40;
-    let mut servers = None;
-    let mut jobs = 2;
-    let mut subjects = TestSubject::ALL.to_vec();
-    let mut arguments = std::env::args().skip(2);
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().unwrap_or_else(|| panic!("{name} needs a value"));
-        let number = || value.parse::<u64>().unwrap_or_else(|_| panic!("{name} needs a number"));
-        match name.as_str() {
-            "--results" => results = Some(PathBuf::from(value)),
-            "--seed" => first_seed = number(),
-            "--schedules" => count = number(),
-            "--servers" => servers = Some(number() as usize),
-            "--jobs" => jobs = number() as u32,
-            "--run" if value == "none" => subjects.clear(),
-            "--run" => {
-                let named: Option<_> = value.split(',').map(TestSubject::named).collect();
-                subjects = named.expect("--run takes none, or some of zookeeper,previous,build");
-            }
-            other => panic!("unknown option {other}"),
-        }
+#[derive(clap::Args)]
+pub struct CompareArgs {
+    /// Directory in which results are stored
+    #[arg(long, value_name = "DIR")]
+    results: PathBuf,
+    /// Seed of the first fault schedule
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Number of fault schedules
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..))]
+    schedules: u64,
+    /// Number of servers (defaults to 3 for odd seeds and 5 for even seeds)
+    #[arg(long, value_name = "3|5", value_parser = parse_server_count)]
+    servers: Option<usize>,
+    /// Number of trials to run in parallel
+    #[arg(long, default_value_t = 2)]
+    jobs: u32,
+    /// Ensembles to run, or `none` to report stored results only
+    #[arg(long, default_value = "zookeeper,previous,build", value_parser = parse_subjects)]
+    run: SubjectList,
+}
+
+#[derive(Clone)]
+struct SubjectList(Vec<TestSubject>);
+
+fn parse_subjects(text: &str) -> Result<SubjectList, &'static str> {
+    if text == "none" {
+        return Ok(SubjectList(Vec::new()));
     }
-    assert!(matches!(servers, None | Some(3 | 5)), "--servers must be 3 or 5");
-    assert!(count > 0, "--schedules must be at least 1");
-    let schedule =
-        |seed| FaultSchedule::new(seed, servers.unwrap_or(if seed % 2 == 1 { 3 } else { 5 }));
-    let campaign = ComparisonCampaign {
-        store: ResultStore::new(&results.expect("--results is required"), &program::our_binary()),
-        schedules: (first_seed..first_seed + count).map(schedule).collect(),
+    let subjects: Option<Vec<_>> = text.split(',').map(TestSubject::named).collect();
+    subjects.map(SubjectList).ok_or("expected none, or a subset of zookeeper,previous,build")
+}
+
+fn parse_server_count(text: &str) -> Result<usize, &'static str> {
+    match text.parse::<usize>() {
+        Ok(count @ (3 | 5)) => Ok(count),
+        _ => Err("expected 3 or 5"),
+    }
+}
+
+pub fn main(args: &CompareArgs) -> ExitCode {
+    let schedule = |seed: u64| {
+        let default_servers = if seed % 2 == 1 { 3 } else { 5 };
+        FaultSchedule::new(seed, args.servers.unwrap_or(default_servers))
     };
-    campaign.run(&subjects, jobs);
+    let campaign = ComparisonCampaign {
+        store: ResultStore::new(&args.results, &program::our_binary()),
+        schedules: (args.seed..args.seed + args.schedules).map(schedule).collect(),
+    };
+    campaign.run(&args.run.0, args.jobs);
     if campaign.report() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

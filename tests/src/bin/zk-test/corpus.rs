@@ -1,12 +1,11 @@
-//! `zk-test corpus DIR` - writes the inputs that the code makes for each fuzz target to
-//! `DIR/<target>/seed-<n>`, for libFuzzer to begin with.
+//! `zk-test corpus DIR` writes libFuzzer's seed inputs to `DIR/<target>/seed-<n>`.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::ExitCode;
 
 use zk_tests::fuzz::{TARGETS, corpus};
 
-fn write(root: PathBuf) -> std::io::Result<usize> {
+fn write_corpus(root: &Path) -> std::io::Result<usize> {
     let mut written = 0;
     for (target, _) in TARGETS {
         let dir = root.join(target);
@@ -19,12 +18,8 @@ fn write(root: PathBuf) -> std::io::Result<usize> {
     Ok(written)
 }
 
-pub fn main() -> ExitCode {
-    let Some(root) = std::env::args_os().nth(2) else {
-        eprintln!("zk-test corpus: which directory?");
-        return ExitCode::from(2);
-    };
-    match write(PathBuf::from(root)) {
+pub fn main(root: &Path) -> ExitCode {
+    match write_corpus(root) {
         Ok(written) => {
             println!("{written} inputs for {} targets", TARGETS.len());
             ExitCode::SUCCESS

@@ -1,74 +1,81 @@
-//! The differential test from the command line, for long runs and for hunting one difference.
+//! `zk-test diff` runs the differential test from the command line.
 //!
-//! `zk-test diff [--seed N] [--requests N] [--episode N] [--mode pipeline|quota] [--kinds N]
-//! [--reference KIND] [--subject KIND] [--coverage]` with KIND one of `ours`, `apache39`, `apache38`.
-//! A transcript names seed and mode: with both it is played again. Exit 0 when both sides agree, 1
-//! when not, 2 when the call is wrong.
+//! To reproduce a difference, pass the seed and the mode from its transcript. The exit code is 0 if
+//! the servers agree, 1 if they differ, and 2 for a usage error.
 
 use std::process::ExitCode;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, UNIX_EPOCH};
 
+use zk_tests::diff::plan::Mode;
 use zk_tests::diff::run::{PIPELINE, QUOTA, Setup, run};
 use zk_tests::server::Kind;
 use zk_tests::tools::Release;
 
-fn kind(name: &str) -> Result<Kind, String> {
+#[derive(clap::Args)]
+pub struct DiffArgs {
+    /// Random seed (defaults to the current time)
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Number of requests to send
+    #[arg(long, default_value_t = 100_000)]
+    requests: u64,
+    /// Restart both servers with an empty database after this many requests
+    #[arg(long, value_name = "N")]
+    episode: Option<u64>,
+    /// Use this mode for every episode: pipeline or quota
+    #[arg(long, value_parser = parse_mode)]
+    mode: Option<Mode>,
+    /// Stop after finding this many kinds of differences
+    #[arg(long, value_name = "N")]
+    kinds: Option<usize>,
+    /// Server whose replies are considered correct: ours, apache39 or apache38
+    #[arg(long, value_name = "KIND", value_parser = parse_server_kind)]
+    reference: Option<Kind>,
+    /// Server under test: ours, apache39 or apache38
+    #[arg(long, value_name = "KIND", value_parser = parse_server_kind)]
+    subject: Option<Kind>,
+    /// Print the number of replies for each operation and error code
+    #[arg(long)]
+    coverage: bool,
+}
+
+fn parse_server_kind(name: &str) -> Result<Kind, &'static str> {
     match name {
         "ours" => Ok(Kind::Ours),
         "apache39" => Ok(Kind::Apache(Release::Apache39)),
         "apache38" => Ok(Kind::Apache(Release::LATEST_38)),
-        other => Err(format!("{other} is none of ours, apache39, apache38")),
+        _ => Err("expected ours, apache39 or apache38"),
     }
 }
 
-fn setup() -> Result<(Setup, bool), String> {
-    let clock =
-        SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |age| age.as_millis() as u64);
-    let mut setup = Setup::new(clock, 100_000);
-    let mut coverage = false;
-    let mut arguments = std::env::args().skip(2);
-    while let Some(name) = arguments.next() {
-        if name == "--coverage" {
-            coverage = true;
-            continue;
-        }
-        let value = arguments.next().ok_or_else(|| format!("{name} needs a value"))?;
-        let number = || value.parse::<u64>().map_err(|_| format!("{name} {value} is no number"));
-        match name.as_str() {
-            "--seed" => setup.seed = number()?,
-            "--requests" => setup.requests = number()?,
-            "--kinds" => setup.kinds_max = number()? as usize,
-            "--episode" => setup.episode = number()?,
-            "--mode" => {
-                setup.mode = Some(match value.as_str() {
-                    "pipeline" => PIPELINE,
-                    "quota" => QUOTA,
-                    other => return Err(format!("{other} is neither pipeline nor quota")),
-                });
-            }
-            "--reference" => setup.reference = kind(&value)?,
-            "--subject" => setup.subject = kind(&value)?,
-            _ => return Err(format!("{name} is no option of zk-test diff")),
-        }
+fn parse_mode(name: &str) -> Result<Mode, &'static str> {
+    match name {
+        "pipeline" => Ok(PIPELINE),
+        "quota" => Ok(QUOTA),
+        _ => Err("expected pipeline or quota"),
     }
-    Ok((setup, coverage))
 }
 
-pub fn main() -> ExitCode {
-    let (setup, coverage) = match setup() {
-        Ok(setup) => setup,
-        Err(error) => {
-            eprintln!("zk-test diff: {error}");
-            return ExitCode::from(2);
-        }
+pub fn main(args: &DiffArgs) -> ExitCode {
+    let now_ms = UNIX_EPOCH.elapsed().map_or(1, |elapsed| elapsed.as_millis() as u64);
+    let defaults = Setup::new(args.seed.unwrap_or(now_ms), args.requests);
+    let setup = Setup {
+        reference: args.reference.unwrap_or(defaults.reference),
+        subject: args.subject.unwrap_or(defaults.subject),
+        kinds_max: args.kinds.unwrap_or(defaults.kinds_max),
+        mode: args.mode,
+        episode: args.episode.unwrap_or(defaults.episode),
+        ..defaults
     };
+
     println!("seed {} requests {}", setup.seed, setup.requests);
     let started = Instant::now();
     let outcome = run(&setup);
+
     for (kind, (count, transcript)) in &outcome.differences {
         println!("--- {kind} ({count} times)\n{transcript}");
     }
-    if coverage {
+    if args.coverage {
         for (key, count) in &outcome.coverage {
             println!("{count:8} {key}");
         }
@@ -80,5 +87,5 @@ pub fn main() -> ExitCode {
         outcome.differences.len(),
         started.elapsed().as_secs_f64()
     );
-    ExitCode::from(u8::from(!outcome.differences.is_empty()))
+    if outcome.differences.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

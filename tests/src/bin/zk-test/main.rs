@@ -1,4 +1,4 @@
-//! `zk-test COMMAND ...`: long tests and measurements. Each command reads the arguments after its name.
+//! The `zk-test` command, which runs long tests and benchmarks.
 
 mod chaos;
 mod compare;
@@ -7,68 +7,104 @@ mod diff;
 mod sim;
 mod soak;
 
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
+use clap::Parser;
+use clap::builder::RangedU64ValueParser;
 use zk_tests::bench;
+use zk_tests::bench::many_sessions::command::ManySessionsArgs;
 
-const USAGE: &str = "\
-usage: zk-test COMMAND [ARGUMENT]...
+/// Long-running tests and benchmarks for zk-agent
+#[derive(Parser)]
+#[command(
+    name = "zk-test",
+    args_override_self = true,
+    after_help = "The server under test is $ZK_AGENT_BIN, or the zk-agent next to this program."
+)]
+enum TestCommand {
+    /// Simulate ensembles with injected faults
+    Sim(sim::SimArgs),
+    /// Send the same requests to two servers and compare the replies
+    Diff(diff::DiffArgs),
+    /// Check that the resource usage of real servers stays constant under load
+    Soak(soak::SoakArgs),
+    /// Inject faults into real servers (start it with tests/faults/chaos/run.sh)
+    Chaos(chaos::ChaosArgs),
+    /// Inject the same faults into ZooKeeper, the previous release and this build (start it with
+    /// tests/faults/chaos/compare.sh)
+    Compare(compare::CompareArgs),
+    /// Write the seed inputs of the fuzz targets
+    Corpus {
+        /// Output directory
+        dir: PathBuf,
+    },
+    /// Measure a leader failure with many open sessions
+    ManySessions(ManySessionsArgs),
+    /// Measure the time from a leader failure to the next successful write
+    Failover {
+        /// Number of repetitions
+        #[arg(default_value_t = 20, value_parser = at_least(1))]
+        rounds: usize,
+        /// Number of znodes to create first
+        #[arg(default_value_t = 0)]
+        znodes: usize,
+    },
+    /// Measure how leader failures and server restarts affect clients
+    Hold {
+        /// Number of clients
+        #[arg(default_value_t = 10_000, value_parser = at_least(3))]
+        clients: usize,
+        /// Number of repetitions
+        #[arg(default_value_t = 100, value_parser = at_least(1))]
+        rounds: usize,
+        /// Number of znodes to create first
+        #[arg(default_value_t = 0)]
+        znodes: usize,
+    },
+    /// Run only the clients of `hold`, and print their statistics for each line on standard input
+    Crowd {
+        /// Number of clients
+        clients: usize,
+        /// Client addresses of the servers
+        #[arg(required = true)]
+        addresses: Vec<SocketAddr>,
+    },
+    /// Measure memory usage, startup time and requests with a large tree
+    Size {
+        /// Number of znodes
+        #[arg(default_value_t = 1_000_000, value_parser = at_least(1))]
+        znodes: usize,
+    },
+    /// Measure the cost of many TLS clients reconnecting at once
+    Reconnect {
+        /// Number of clients
+        #[arg(default_value_t = 10_000)]
+        clients: usize,
+    },
+    /// Measure the cost of TLS handshakes and records, excluding system calls
+    TlsCost,
+}
 
-Tests:
-  sim [-v] [-j THREADS] [--bug NAME | --bugs] SEED [COUNT]
-      simulated ensembles under faults
-  diff [--seed N] [--requests N] [--episode N] [--mode pipeline|quota] [--kinds N] [--coverage]
-       [--reference KIND] [--subject KIND]
-      the same requests to two servers; KIND is ours, apache39 or apache38
-  soak [--seconds N] [--znodes N] [--servers 1|3] [--seed N]
-      real servers at full speed, which must not grow
-  chaos [--servers N] [--seconds N] [--seed N]
-      real servers under faults; start it by tests/faults/chaos/run.sh
-  compare --results DIR [--seed N] [--schedules N] [--servers 3|5] [--jobs N] [--run ENSEMBLES]
-      the same faults on ZooKeeper, the previous release and this build; start it by tests/faults/chaos/compare.sh
-  corpus DIR
-      writes the first inputs of the fuzz targets
-
-Measurements:
-  many-sessions [--sessions N] [--timeout-ms MS] [--nice] [--vanish] [--per-process N] [--rest-ms MS]
-      many sessions whose leader is killed
-  failover [ROUNDS [ZNODES]]
-      the time from the loss of a leader to the next write
-  hold [CLIENTS [ROUNDS [ZNODES]]]
-      what clients notice when the leader is killed, or a server is restarted
-  crowd CLIENTS ADDRESS...
-      only those clients; prints what they have noticed for each line of its input
-  size [ZNODES]
-      memory, starts and requests with a large tree
-  reconnect [CLIENTS]
-      many TLS clients that reconnect at once
-  tls-cost
-      handshakes and records, without system calls
-
-The server is $ZK_AGENT_BIN, or the zk-agent beside this program.";
+fn at_least(minimum: u64) -> RangedU64ValueParser<usize> {
+    RangedU64ValueParser::<usize>::new().range(minimum..)
+}
 
 fn main() -> ExitCode {
-    if std::env::args().any(|word| word == "--help" || word == "-h") {
-        println!("{USAGE}");
-        return ExitCode::SUCCESS;
-    }
-    match std::env::args().nth(1).unwrap_or_default().as_str() {
-        "sim" => sim::main(),
-        "diff" => diff::main(),
-        "soak" => soak::main(),
-        "chaos" => chaos::main(),
-        "compare" => compare::main(),
-        "corpus" => corpus::main(),
-        "many-sessions" => bench::many_sessions::command::main(),
-        "failover" => bench::failover::main(),
-        "hold" => bench::hold::main(),
-        "crowd" => bench::hold::crowd(),
-        "size" => bench::size::main(),
-        "reconnect" => bench::reconnect::main(),
-        "tls-cost" => bench::tls_cost::main(),
-        _ => {
-            eprintln!("{USAGE}");
-            ExitCode::from(2)
-        }
+    match TestCommand::parse() {
+        TestCommand::Sim(args) => sim::main(&args),
+        TestCommand::Diff(args) => diff::main(&args),
+        TestCommand::Soak(args) => soak::main(&args),
+        TestCommand::Chaos(args) => chaos::main(&args),
+        TestCommand::Compare(args) => compare::main(&args),
+        TestCommand::Corpus { dir } => corpus::main(&dir),
+        TestCommand::ManySessions(args) => bench::many_sessions::command::main(&args),
+        TestCommand::Failover { rounds, znodes } => bench::failover::main(rounds, znodes),
+        TestCommand::Hold { clients, rounds, znodes } => bench::hold::main(clients, rounds, znodes),
+        TestCommand::Crowd { clients, addresses } => bench::hold::crowd(clients, &addresses),
+        TestCommand::Size { znodes } => bench::size::main(znodes),
+        TestCommand::Reconnect { clients } => bench::reconnect::main(clients),
+        TestCommand::TlsCost => bench::tls_cost::main(),
     }
 }

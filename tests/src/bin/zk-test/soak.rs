@@ -1,37 +1,47 @@
-//! zk-test soak [--seconds N] [--znodes N] [--servers 1|3] [--seed N]: real servers at full speed, which
-//! must need at the end what they needed at the beginning. Ends with 1 and names what grew.
+//! `zk-test soak` runs real servers under full load and checks them for resource leaks.
 //!
-//! The servers are those of `$ZK_AGENT_BIN`; `cargo xtask soak` builds them and runs both kinds.
+//! If the usage of a resource has grown, the command names it and exits with code 1.
+//! `cargo xtask soak` builds the server and tests it both standalone and in an ensemble.
 
 use std::process::ExitCode;
 
 use zk_tests::soak::run::{Options, SECONDS_MIN, run};
 
-fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options, String> {
-    let mut options = Options { seconds: 60, znodes: 100_000, servers: 1, seed: 1 };
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().and_then(|text| text.parse::<u64>().ok());
-        let value = value.ok_or_else(|| format!("{name} needs a number"))?;
-        match (name.as_str(), value) {
-            ("--seconds", SECONDS_MIN..) => options.seconds = value,
-            ("--znodes", 1..=5_000_000) => options.znodes = value as usize,
-            ("--servers", 1 | 3) => options.servers = value as usize,
-            ("--seed", _) => options.seed = value,
-            ("--seconds", _) => return Err(format!("--seconds needs {SECONDS_MIN} at least")),
-            ("--znodes", _) => return Err("--znodes needs 1 to 5000000".to_owned()),
-            ("--servers", _) => return Err("--servers needs 1 or 3".to_owned()),
-            _ => return Err(format!("{name} is no option")),
-        }
-    }
-    Ok(options)
+#[derive(clap::Args)]
+pub struct SoakArgs {
+    /// Duration of the load
+    #[arg(long, default_value_t = 60)]
+    #[arg(value_parser = clap::value_parser!(u64).range(SECONDS_MIN..))]
+    seconds: u64,
+    /// Number of znodes that exist throughout the run
+    #[arg(long, default_value_t = 100_000)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=5_000_000))]
+    znodes: u64,
+    /// Number of servers
+    #[arg(long, value_name = "1|3", default_value_t = 1, value_parser = parse_server_count)]
+    servers: usize,
+    /// Random seed
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
 }
 
-pub fn main() -> ExitCode {
-    let ended = options(std::env::args().skip(2)).and_then(|options| {
-        // A server that does not start is a panic, which has printed its reason.
-        std::panic::catch_unwind(|| run(&options)).unwrap_or(Err("panicked".to_owned()))
-    });
-    match ended {
+fn parse_server_count(text: &str) -> Result<usize, &'static str> {
+    match text.parse::<usize>() {
+        Ok(count @ (1 | 3)) => Ok(count),
+        _ => Err("expected 1 or 3"),
+    }
+}
+
+pub fn main(args: &SoakArgs) -> ExitCode {
+    let options = Options {
+        seconds: args.seconds,
+        znodes: args.znodes as usize,
+        servers: args.servers,
+        seed: args.seed,
+    };
+    // The run panics if a server fails to start. The panic hook prints the reason.
+    let result = std::panic::catch_unwind(|| run(&options)).unwrap_or(Err("panicked".to_owned()));
+    match result {
         Ok(()) => {
             println!("soak: nothing grew");
             ExitCode::SUCCESS
