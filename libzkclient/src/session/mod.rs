@@ -33,6 +33,7 @@ use crate::state::State;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
 use queue::Pending;
+pub(crate) use queue::QueueLimits;
 pub use receive::KEEPER_REFUSES;
 pub use sasl::Proof;
 

@@ -12,6 +12,14 @@ use zk_wire::header::{RequestHeader, xid};
 use super::{Extra, Outcome, Session, Ticket, WatchWish};
 use crate::error::Error;
 
+/// Whether `pending_max` and `queued_bytes_max` apply to a request.
+#[derive(Clone, Copy)]
+pub(crate) enum QueueLimits {
+    Enforced,
+    /// For the library's background requests, which have no caller that could retry them.
+    Exempt,
+}
+
 /// A request that has not been answered yet.
 pub(super) struct Pending<T, W> {
     pub(super) xid: i32,
@@ -75,7 +83,24 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         extra: Extra<W>,
         done: T,
     ) -> Result<Ticket, (Error, T)> {
-        if let Err(error) = self.usable().and_then(|()| self.check_limits()) {
+        self.submit_with(now_ms, op, body, extra, QueueLimits::Enforced, done)
+    }
+
+    /// Queues a request like [`Session::submit`], optionally ignoring the queue limits.
+    pub(crate) fn submit_with(
+        &mut self,
+        now_ms: u64,
+        op: Op,
+        body: impl FnOnce(&mut Vec<u8>),
+        extra: Extra<W>,
+        limits: QueueLimits,
+        done: T,
+    ) -> Result<Ticket, (Error, T)> {
+        let admitted = self.usable().and_then(|()| match limits {
+            QueueLimits::Enforced => self.check_limits(),
+            QueueLimits::Exempt => Ok(()),
+        });
+        if let Err(error) = admitted {
             return Err((error, done));
         }
 

@@ -8,6 +8,7 @@ mod settings;
 mod kind;
 mod explain;
 mod auth;
+mod background;
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -27,7 +28,7 @@ use crate::runtime::security::Security;
 use crate::runtime::sync::{Condvar, Mutex};
 use crate::runtime::worker::Lease;
 use crate::session::hosts::{ConnectString, repeated_chroot_warning};
-use crate::session::{Config, Counters, Extra, Identity, Ticket};
+use crate::session::{Config, Counters, Extra, Identity, QueueLimits, Ticket};
 use crate::state::State;
 pub use kind::{Answer, ClientKind, Done, Wait};
 use kind::{Waited, locked, wait};
@@ -312,6 +313,7 @@ impl Client {
         call: Call<'_, R, E>,
         watcher: Option<Watcher>,
         deadline_ms: u64,
+        limits: QueueLimits,
         done: Done,
     ) -> Result<Ticket> {
         self.same_process()?;
@@ -329,7 +331,7 @@ impl Client {
         let chroot = self.chroot();
         let encode = call.encode;
         let body = |out: &mut Vec<u8>| encode(out, &path, chroot);
-        self.shared.handle.submit(call.op, body, extra, done).map_err(|(error, _)| error)
+        self.handle().submit_with(call.op, body, extra, limits, done).map_err(|(error, _)| error)
     }
 
     fn watcher_of(&self, watch: bool) -> Option<Watcher> {
@@ -372,7 +374,7 @@ impl Client {
         timeout_ms: u64,
     ) -> Result<R> {
         let decode = call.decode;
-        let submit = |wait| self.submit(call, watcher, u64::MAX, wait);
+        let submit = |wait| self.submit(call, watcher, u64::MAX, QueueLimits::Enforced, wait);
         let (zxid, code, body) = self.wait_for(timeout_ms, submit)?;
         decode(Answer { zxid, code, body: &body }.ok()?, self.chroot())
     }
@@ -416,17 +418,25 @@ impl Client {
         timeout_ms: u64,
         then: impl FnOnce(Result<R>) + Send + 'static,
     ) -> Result<Ticket> {
-        let decode = call.decode;
         let deadline_ms = match timeout_ms {
             0 => u64::MAX,
             ms => clock::now_ms().saturating_add(ms),
         };
+        let done = self.decoding_callback(call.decode, then);
+        self.submit(call, watcher, deadline_ms, QueueLimits::Enforced, done)
+    }
+
+    /// Returns a completion that decodes the reply and passes the result to `then`.
+    fn decoding_callback<R: 'static>(
+        &self,
+        decode: fn(&[u8], &str) -> Result<R>,
+        then: impl FnOnce(Result<R>) + Send + 'static,
+    ) -> Done {
         // The chroot never changes, and copying an empty one allocates nothing.
         let chroot: Box<str> = self.chroot().into();
-        let done = Done::Then(Box::new(move |answer: Result<Answer<'_>>| {
+        Done::Then(Box::new(move |answer: Result<Answer<'_>>| {
             then(answer.and_then(Answer::ok).and_then(|body| decode(body, &chroot)));
-        }));
-        self.submit(call, watcher, deadline_ms, done)
+        }))
     }
 
     /// Waits for the request that `submit` sends, and cancels it on timeout.

@@ -29,6 +29,9 @@ pub struct Settings {
     /// Whether the servers are tried in random order.
     pub shuffle: bool,
     /// The maximum number of calls that can be waiting for a reply.
+    ///
+    /// The background requests that release or watch a recipe's znode may exceed this limit and
+    /// `queued_bytes_max`.
     pub pending_max: usize,
     /// The maximum total size of unsent requests, in bytes.
     pub queued_bytes_max: usize,

@@ -1,6 +1,8 @@
 //! Barriers: a gate that one client opens, and a double barrier that a group enters and leaves
 //! together.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use zk_wire::Code;
@@ -120,6 +122,8 @@ pub struct DoubleBarrier {
     dir: String,
     count: usize,
     own: String,
+    /// Whether `own` may have been created since its last background deletion.
+    needs_cleanup: Arc<AtomicBool>,
 }
 
 /// The znode that signals that enough participants have entered.
@@ -136,7 +140,13 @@ impl DoubleBarrier {
             return Err(Error::argument("count", "0; must be at least 1"));
         }
         let own = format!("{path}/{}", super::contender::id());
-        Ok(DoubleBarrier { client: client.clone(), dir: path.to_owned(), count, own })
+        Ok(DoubleBarrier {
+            client: client.clone(),
+            dir: path.to_owned(),
+            count,
+            own,
+            needs_cleanup: Arc::default(),
+        })
     }
 
     fn inside(&self, deadline: Deadline) -> Result<usize> {
@@ -155,7 +165,7 @@ impl DoubleBarrier {
         match entered {
             Ok(true) => {}
             Ok(false) => self.go(Deadline::of_step())?,
-            Err(_) => delete_later(&self.client, vec![self.own.clone()]),
+            Err(_) => self.clean_up_later(),
         }
         entered
     }
@@ -169,6 +179,7 @@ impl DoubleBarrier {
             Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => Ok(()),
             Err(error) => Err(error),
         };
+        self.needs_cleanup.store(true, Ordering::Relaxed);
         create(&self.own)?;
         loop {
             let mut waiter = Waiter::new(&self.client, deadline);
@@ -189,9 +200,17 @@ impl DoubleBarrier {
         match deadline.retry(|| self.client.delete(&self.own, -1)) {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
             Err(error) => {
-                delete_later(&self.client, vec![self.own.clone()]);
+                self.clean_up_later();
                 Err(error)
             }
+        }
+    }
+
+    /// Deletes this participant's znode in the background. This happens once per entry, so that a
+    /// caller that retries on a full queue cannot grow the queue without limit.
+    fn clean_up_later(&self) {
+        if self.needs_cleanup.swap(false, Ordering::Relaxed) {
+            delete_later(&self.client, vec![self.own.clone()]);
         }
     }
 

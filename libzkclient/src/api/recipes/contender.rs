@@ -178,9 +178,8 @@ impl OwnNode {
 fn delete_by_id_later(client: &Client, dir: String, id: String) {
     let retry_client = client.clone();
     let path = dir.clone();
-    // Sync first, because a lagging server may not have the znode yet. Errors from starting
-    // these calls are ignored, because the znode is deleted when the session ends.
-    let _ = client.start_with(calls::sync(&path), None, 0, move |synced| {
+    // Sync first, because a lagging server may not have the znode yet.
+    client.start_background(calls::sync(&path), None, move |synced| {
         if synced.is_err_and(|error| is_lost(&error)) {
             delete_by_id_later(&retry_client, dir, id);
             return;
@@ -189,7 +188,7 @@ fn delete_by_id_later(client: &Client, dir: String, id: String) {
         let client = retry_client.clone();
         let path = dir.clone();
         let call = calls::children(&path, false);
-        let _ = client.start_with(call, None, 0, move |names| match names {
+        client.start_background(call, None, move |names| match names {
             Ok(names) => {
                 for name in names.iter().filter(|name| name.contains(&id)) {
                     delete_later(&retry_client, vec![format!("{dir}/{name}")]);

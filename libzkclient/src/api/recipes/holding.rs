@@ -140,8 +140,7 @@ impl HoldMonitor {
         let monitor = Arc::clone(self);
         // Unlike `exists`, `get` does not leave a watch behind if the znode is gone.
         let call = calls::get(&self.path, true);
-        // This fails only if the session has ended, which `holding` detects.
-        let _ = self.client.start_with(call, Some(watcher), 0, move |result| match result {
+        self.client.start_background(call, Some(watcher), move |result| match result {
             Err(Error::Server(Code::NO_NODE)) => monitor.on_deleted(),
             Err(error) if is_lost(&error) => monitor.watch_znode(),
             _ => {}
@@ -161,5 +160,33 @@ impl HoldMonitor {
 impl std::fmt::Debug for HoldMonitor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "HoldMonitor({:?})", self.holding())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::client::Settings;
+    use crate::api::driver::Driver;
+
+    #[test]
+    fn a_lock_is_watched_and_released_when_the_queue_is_full() {
+        for settings in [
+            Settings { pending_max: 1, ..Settings::new("127.0.0.1:1") },
+            Settings { queued_bytes_max: 1, ..Settings::new("127.0.0.1:1") },
+        ] {
+            // The driver never runs, so it does not connect and all requests stay queued.
+            let driver = Driver::open(settings).unwrap();
+            let client = driver.client();
+            client.start(calls::sync("/"), |_| ()).unwrap();
+            let node = OwnNode { path: "/lock/a".into(), name: "a".into(), token: 1, session: 1 };
+
+            let _monitor = HoldMonitor::start(client, &node);
+            assert_eq!(client.outstanding(), 2);
+            node.leave_later(client);
+            assert_eq!(client.outstanding(), 3);
+            let refused = client.start(calls::sync("/"), |_| ());
+            assert!(matches!(refused, Err(Error::Busy { .. })));
+        }
     }
 }

@@ -117,8 +117,7 @@ pub(super) fn delete_later(client: &Client, paths: Vec<String>) {
     let retry_client = client.clone();
     let retry_paths = paths.clone();
     let writes: Vec<_> = paths.iter().map(|path| Write::Delete(path, -1)).collect();
-    // This fails only if the session has ended.
-    let _ = client.start_with(multi(&writes), None, 0, move |result| {
+    client.start_background(multi(&writes), None, move |result| {
         if result.is_err_and(|error| is_lost(&error)) {
             delete_later(&retry_client, retry_paths);
         }

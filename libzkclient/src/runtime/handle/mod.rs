@@ -21,7 +21,7 @@ use crate::runtime::resolver::{self, Server};
 use crate::runtime::security::{Exchange, Security};
 use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::runtime::transport::Transport;
-use crate::session::{Ask, Config, Extra, Outcome, Session, Ticket};
+use crate::session::{Ask, Config, Extra, Outcome, QueueLimits, Session, Ticket};
 use crate::state::State;
 
 /// The API-specific part of a handle, which delivers replies and events to the application.
@@ -201,11 +201,23 @@ impl<K: Kind> Handle<K> {
         extra: Extra<K::Watcher>,
         done: K::Done,
     ) -> Result<Ticket, (Error, K::Done)> {
+        self.submit_with(op, body, extra, QueueLimits::Enforced, done)
+    }
+
+    /// Submits a request like [`Handle::submit`], optionally ignoring the queue limits.
+    pub(crate) fn submit_with(
+        &self,
+        op: Op,
+        body: impl FnOnce(&mut Vec<u8>),
+        extra: Extra<K::Watcher>,
+        limits: QueueLimits,
+        done: K::Done,
+    ) -> Result<Ticket, (Error, K::Done)> {
         let now_ms = now_ms();
         let deadline_ms = extra.deadline_ms;
         let mut inner = self.inner();
         let was_idle = inner.session.outstanding() == 0 && inner.session.output().is_empty();
-        let ticket = inner.session.submit(now_ms, op, body, extra, done)?;
+        let ticket = inner.session.submit_with(now_ms, op, body, extra, limits, done)?;
 
         let connected = inner.session.state().is_connected();
         if self.kind.holds_back() {

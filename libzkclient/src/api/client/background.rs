@@ -1,0 +1,25 @@
+//! Starts the background requests with which recipes delete and watch their own znodes.
+//!
+//! No caller could retry these requests, so a full queue must not reject them. Each one follows a
+//! request that the queue has admitted, which bounds their number.
+
+use super::{Client, Watcher};
+use crate::api::call::{Call, Encode};
+use crate::error::Result;
+use crate::session::QueueLimits;
+
+impl Client {
+    /// Starts a call that has no timeout and is exempt from the queue limits.
+    ///
+    /// Nothing is sent if the session has ended or belongs to a parent process.
+    pub(crate) fn start_background<R: 'static, E: Encode>(
+        &self,
+        call: Call<'_, R, E>,
+        watcher: Option<Watcher>,
+        then: impl FnOnce(Result<R>) + Send + 'static,
+    ) {
+        let done = self.decoding_callback(call.decode, then);
+        // If this fails, this process has no ephemeral znodes left to delete or watch.
+        let _ = self.submit(call, watcher, u64::MAX, QueueLimits::Exempt, done);
+    }
+}
