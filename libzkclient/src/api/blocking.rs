@@ -1,13 +1,15 @@
 //! Provides each protocol operation as a blocking method of [`Client`].
 
+use std::sync::Arc;
+
 use zk_wire::acl::Acl;
 use zk_wire::request::{ReconfigRequest, encode_path_int};
-use zk_wire::{Op, Stat};
+use zk_wire::{Code, Op, Stat};
 
 use crate::api::calls::{self, AddWatchMode, Data, Mode, WatcherType};
-use crate::api::client::{Client, Done, Watcher};
+use crate::api::client::{Client, Done, Wait, Watcher};
 use crate::error::{Error, Result};
-use crate::session::{Extra, Session};
+use crate::session::{Extra, Session, Ticket};
 
 impl Client {
     /// Creates a znode with the open ACL. Returns its path, including any sequence number, and its
@@ -231,14 +233,22 @@ impl Client {
     /// also apply.
     pub fn unwatch(&self, path: &str, mode: AddWatchMode, watcher: &Watcher) -> Result<()> {
         let server_path = self.full(path, false)?;
-        match self
-            .handle()
-            .change(|_, session| remove_local_watcher(session, &server_path, mode, watcher))
-        {
-            None => Err(Error::Server(zk_wire::Code::NO_WATCHER)),
-            Some(false) => Ok(()),
-            Some(true) => self.run(calls::remove_watches(path, mode.watcher_type())),
-        }
+        let wait = Arc::new(Wait::default());
+        // Both steps run under one lock, so another thread cannot add a watch between them.
+        let ticket = self.handle().change(|now_ms, session| {
+            match remove_local_watcher(session, &server_path, mode, watcher) {
+                None => Err(Error::Server(Code::NO_WATCHER)),
+                Some(false) => Ok(None),
+                Some(true) => {
+                    self.may_block()?;
+                    let done = Done::Wait(Arc::clone(&wait));
+                    remove_server_watch(session, now_ms, &server_path, mode, done).map(Some)
+                }
+            }
+        })?;
+        let Some(ticket) = ticket else { return Ok(()) };
+        let (_, code, _) = self.wait_for_reply(&wait, ticket, self.call_timeout_ms())?;
+        if code == Code::OK { Ok(()) } else { Err(Error::Server(code)) }
     }
 
     /// Removes a watcher like `unwatch`, but informs the server in the background.
@@ -247,11 +257,9 @@ impl Client {
         // Both steps run under one lock, so another thread cannot add a watch between them.
         self.handle().change(|now_ms, session| {
             if remove_local_watcher(session, &path, mode, watcher) == Some(true) {
-                let number = mode.watcher_type() as i32;
-                let body = |out: &mut Vec<u8>| encode_path_int(out, &path, number);
                 let done = Done::Then(Box::new(|_| ()));
                 // If this fails, the server keeps the watch and the client ignores its events.
-                let _ = session.submit(now_ms, Op::REMOVE_WATCHES, body, Extra::default(), done);
+                let _ = remove_server_watch(session, now_ms, &path, mode, done);
             }
         });
     }
@@ -346,4 +354,54 @@ fn remove_local_watcher(
     let is_in_use = session.watches().holds(kind, server_path, None)
         || session.awaits_watch(mode.wish(), server_path);
     Some(!is_in_use)
+}
+
+/// Queues the request that removes a persistent watch from the server.
+fn remove_server_watch(
+    session: &mut Session<Done, Watcher>,
+    now_ms: u64,
+    server_path: &str,
+    mode: AddWatchMode,
+    done: Done,
+) -> Result<Ticket> {
+    let body = |out: &mut Vec<u8>| encode_path_int(out, server_path, mode.watcher_type() as i32);
+    let submitted = session.submit(now_ms, Op::REMOVE_WATCHES, body, Extra::default(), done);
+    submitted.map_err(|(error, _)| error)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+    use crate::api::client::Settings;
+    use crate::session::watches::WatchKind;
+
+    /// Goal: no other thread can queue a request between the two steps of `unwatch`.
+    /// Method: poll the session, which must show either both steps or neither.
+    #[test]
+    fn unwatch_removes_the_watcher_and_queues_the_request_atomically() {
+        let silent_server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let servers = silent_server.local_addr().unwrap().to_string();
+        let settings = Settings { servers, call_timeout_ms: 1, ..Settings::default() };
+        let client = Client::open(settings).unwrap();
+        let watcher = Watcher::new(|_| ());
+        for round in 1..=100 {
+            client.handle().change(|_, session| {
+                session.watches_mut().add(WatchKind::Persistent, "/a", watcher.clone());
+            });
+            std::thread::scope(|scope| {
+                let remover =
+                    scope.spawn(|| client.unwatch("/a", AddWatchMode::Persistent, &watcher));
+                while !remover.is_finished() {
+                    let (is_removed, request_count) = client.handle().with(|session| {
+                        (session.watches().is_empty(), session.counters().requests)
+                    });
+                    assert_eq!(is_removed, request_count == round);
+                    std::thread::yield_now();
+                }
+                assert!(matches!(remover.join().unwrap(), Err(Error::Timeout { .. })));
+            });
+        }
+    }
 }

@@ -236,7 +236,7 @@ impl Client {
         Ok(())
     }
 
-    fn may_block(&self) -> Result<()> {
+    pub(super) fn may_block(&self) -> Result<()> {
         self.same_process()?;
         if dispatch::in_callback() || self.shared.handle.kind.lane.is_none() {
             return Err(Error::InCallback);
@@ -444,6 +444,11 @@ impl Client {
         self.may_block()?;
         let wait = Arc::new(Wait::default());
         let ticket = submit(Done::Wait(wait.clone()))?;
+        self.wait_for_reply(&wait, ticket, waited_ms)
+    }
+
+    /// Waits for a request that is already queued, and cancels it on timeout.
+    pub(super) fn wait_for_reply(&self, wait: &Wait, ticket: Ticket, waited_ms: u64) -> Waited {
         if let Some(answer) = wait.take(deadline(waited_ms)) {
             return answer;
         }
