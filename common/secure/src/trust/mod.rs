@@ -20,7 +20,7 @@ pub use fault::{Fault, Kind};
 use parsed::Parsed;
 use path::Search;
 pub use revoked::List;
-pub use signature::{Algorithms, is_signed};
+pub use signature::{Algorithms, Signed, is_signed};
 
 /// The maximum number of certificates in a chain. Java has the same limit.
 const CHAIN_MAX: usize = 10;

@@ -13,6 +13,7 @@ use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, Ser
 use zk_secure::certificate::der::{self, Reader};
 use zk_secure::certificate::{self, Info, Malformed};
 use zk_secure::store;
+use zk_secure::trust::Signed;
 
 use super::authority::{Authority, DAY, PUBLIC_MODE, failed, now_s, write};
 use super::serials::CertificateSerial;
@@ -31,7 +32,10 @@ impl RevocationList {
         let issuer_der = authority.info().subject_der.clone();
         match RevocationList::read(authority.dir())? {
             None => Ok(RevocationList { issuer_der, revoked_at_s: BTreeMap::new() }),
-            Some(list) if list.issuer_der == issuer_der => Ok(list),
+            Some((list, signed)) if list.issuer_der == issuer_der => {
+                check_signature(&signed, authority)?;
+                Ok(list)
+            }
             Some(_) => {
                 let reason = "this CRL belongs to another CA; move it out of the directory";
                 Err(failed(&path(authority.dir()), reason))
@@ -75,7 +79,8 @@ impl RevocationList {
         Ok(path)
     }
 
-    fn read(dir: &Path) -> Result<Option<RevocationList>> {
+    /// Reads the list in `dir` and its signature, without verifying the signature.
+    fn read(dir: &Path) -> Result<Option<(RevocationList, Signed)>> {
         let path = path(dir);
         let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -88,7 +93,9 @@ impl RevocationList {
         let [list] = lists.as_slice() else {
             return Err(failed(&path, "the file contains several CRLs; keep only this CA's CRL"));
         };
-        RevocationList::decode(list).map(Some).map_err(|error| damaged(&error.field))
+        let signed = Signed::read(list, "envelope").map_err(|error| damaged(&error.field))?;
+        let list = RevocationList::decode(list).map_err(|error| damaged(&error.field))?;
+        Ok(Some((list, signed)))
     }
 
     fn decode(bytes: &[u8]) -> std::result::Result<RevocationList, Malformed> {
@@ -117,10 +124,27 @@ impl RevocationList {
 
 /// Returns the path of the CRL in `dir`, if there is one and it revokes the certificate.
 pub fn revoking_file(dir: &Path, certificate: &Info) -> Result<Option<PathBuf>> {
-    let is_revoked = RevocationList::read(dir)?.is_some_and(|list| {
+    let is_revoked = RevocationList::read(dir)?.is_some_and(|(list, _)| {
         list.issuer_der == certificate.issuer_der && list.contains(certificate)
     });
     Ok(is_revoked.then(|| path(dir)))
+}
+
+/// Detects damage that still decodes, such as a changed serial number.
+///
+/// Any key in `ca.pem` is accepted, because the list may predate a rotation of the CA's key.
+fn check_signature(signed: &Signed, authority: &Authority) -> Result<()> {
+    let ca_path = authority.path();
+    let bytes = std::fs::read(&ca_path).map_err(|error| failed(&ca_path, error))?;
+    let trusted = store::trusted(&bytes, "").map_err(|error| failed(&ca_path, error))?;
+    for encoded in &trusted.value {
+        if certificate::read(encoded).is_ok_and(|ca| signed.is_by(&ca.key)) {
+            return Ok(());
+        }
+    }
+    let reason = "the CRL is damaged or was signed by a key that is not in ca.pem; restore it \
+                  from a server's copy, or move it out of the directory if that key is retired";
+    Err(failed(&path(authority.dir()), reason))
 }
 
 fn path(dir: &Path) -> PathBuf {
@@ -133,6 +157,9 @@ fn system_time(unix_s: i64) -> SystemTime {
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
+
     use super::*;
 
     const UTC_TIME: u8 = 0x17;
@@ -199,6 +226,26 @@ mod tests {
             }
         }
         bytes
+    }
+
+    #[test]
+    fn a_changed_serial_number_is_detected() {
+        let dir = tempfile::tempdir().unwrap();
+        let authority = Authority::create(dir.path()).unwrap();
+        let serial = [0x42_u8; 16];
+        let mut list = RevocationList::open(&authority).unwrap();
+        list.add(CertificateSerial(serial.to_vec()));
+        let file = list.save(&authority).unwrap();
+        assert_eq!(RevocationList::open(&authority).unwrap().revoked_at_s.len(), 1);
+
+        let mut bytes = store::revoked(&std::fs::read(&file).unwrap()).unwrap()[0].to_vec();
+        let offset = bytes.windows(serial.len()).position(|window| window == serial).unwrap();
+        bytes[offset] ^= 1;
+        let encoded = STANDARD.encode(bytes);
+        let pem = format!("-----BEGIN X509 CRL-----\n{encoded}\n-----END X509 CRL-----\n");
+        std::fs::write(&file, pem).unwrap();
+        assert!(RevocationList::read(dir.path()).is_ok());
+        assert!(RevocationList::open(&authority).is_err());
     }
 
     #[test]
