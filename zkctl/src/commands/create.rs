@@ -5,10 +5,10 @@ use zk_wire::Acl;
 use zkclient::calls::Mode;
 
 use crate::base::duration;
-use crate::base::failure::Result;
+use crate::base::failure::{Failure, Result};
 use crate::output::acl_text;
 use crate::output::printer::remark;
-use crate::session::context::Context;
+use crate::session::context::{Context, child};
 use crate::tree::znode::{Data, create_parents};
 
 /// Creates a znode and prints its path.
@@ -65,10 +65,11 @@ impl Create {
 
 pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
     // A sequential znode may have an empty prefix. For example, `/a/` creates `/a/0000000000`.
-    let path = match args.path.strip_suffix('/') {
-        Some(parent) if args.sequential => format!("{}/", ctx.path(parent)?),
-        _ => ctx.path(&args.path)?,
-    };
+    let has_empty_prefix = args.sequential && args.path.ends_with('/');
+    let mut path = ctx.path(&args.path)?;
+    if has_empty_prefix {
+        path = child(&path, "");
+    }
     let acl = match args.acl.as_ref().or(args.acl_word.as_ref()) {
         Some(text) => acl_text::parse(text)?,
         None => Acl::open(),
@@ -77,6 +78,12 @@ pub fn create(ctx: &mut Context<'_>, args: &Create) -> Result<()> {
     let data = args.data.read(ctx.cwd.is_some())?.unwrap_or_default();
 
     let conn = ctx.conn()?;
+    // The server would append the number to the name of the chroot itself.
+    if has_empty_prefix && path == "/" && !conn.chroot().is_empty() {
+        return Err(Failure::usage(
+            "create -s /: the znode would be outside the chroot; add a prefix, such as /item-",
+        ));
+    }
     if args.parents {
         create_parents(&conn, &path)?;
     }

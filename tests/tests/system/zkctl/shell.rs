@@ -188,3 +188,15 @@ fn zkcli_has_its_prompt_on_a_terminal() {
     shell.press("close\r");
     shell.expect("(CLOSED) 3] ");
 }
+
+#[test]
+fn a_sequential_znode_without_a_prefix_is_created_under_the_root() {
+    let server = server(Kind::Ours);
+    assert!(good(&server, &["create", "-s", "/"]).starts_with("/000000000"));
+    good(&server, &["create", "/a"]);
+    assert!(good_fed(&server, &["shell"], "cd /a\ncreate -s /\n").starts_with("/000000000"));
+
+    let script = format!("connect {}/a\ncreate -s /\n", server.address());
+    let ran = fed(server.address(), &["shell"], &script);
+    assert!(ran.exit == 2 && ran.error.contains("outside the chroot"), "{ran:?}");
+}
