@@ -22,6 +22,10 @@ use crate::output::printer::{Output, complain, harmless, report};
 use crate::session::context::Context;
 use crate::tree::znode::read_file;
 
+/// The shortest request timeout that a line's `--timeout` can set. It gives a command such as
+/// `wait --timeout 0` enough time to query the server once.
+const LINE_CALL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
 /// The state that the shell keeps between commands.
 struct Shell {
     /// The name of the saved context in use. It is cleared when `connect` selects other servers.
@@ -196,14 +200,18 @@ impl Shell {
         interrupt::cut_waits(true);
         ctx.started = Instant::now();
         ctx.printer.output = line.output.unwrap_or(self.output);
-        ctx.limit = limit(line.timeout).unwrap_or_default();
+        let line_limit = limit(line.timeout).unwrap_or_else(|failure| {
+            complain(&format!("{failure}; ignoring the option"));
+            None
+        });
+        self.set_time_limit(ctx, line_limit);
         let previous_admin = ctx.admin.clone();
         ctx.admin = line.admin.or_else(|| previous_admin.clone());
         let result = self.command(ctx, &line.command);
         ctx.admin = previous_admin;
         ctx.printer.flush()?;
         ctx.printer.output = self.output;
-        ctx.target.call_timeout_ms = self.call_timeout_ms;
+        ctx.set_call_timeout_ms(self.call_timeout_ms);
 
         match result {
             Ok(()) => self.print_events(ctx)?,
@@ -216,6 +224,15 @@ impl Shell {
             }
         }
         Ok(true)
+    }
+
+    /// Applies a line's `--timeout` to its command and to each of the command's requests.
+    fn set_time_limit(&self, ctx: &mut Context<'_>, limit: Option<Duration>) {
+        ctx.limit = limit;
+        ctx.set_call_timeout_ms(match limit {
+            Some(limit) => limit.max(LINE_CALL_TIMEOUT_MIN).as_millis() as u64,
+            None => self.call_timeout_ms,
+        });
     }
 
     fn record_failure(&mut self, failure: &Failure) {
@@ -293,7 +310,7 @@ impl Shell {
             }
             ctx.go_on()?;
             ctx.started = Instant::now();
-            ctx.limit = limit.or(default_limit);
+            self.set_time_limit(ctx, limit.or(default_limit));
             ctx.printer.output = line.output.unwrap_or(default_output);
             ctx.admin = line.admin.or_else(|| default_admin.clone());
             self.command(ctx, &line.command).map_err(|failure| failure.within(file))?;

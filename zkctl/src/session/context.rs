@@ -63,6 +63,14 @@ impl<'a> Context<'a> {
         Ok(conn)
     }
 
+    /// Sets the request timeout, both for new connections and for the open session.
+    pub fn set_call_timeout_ms(&mut self, timeout_ms: u64) {
+        self.target.call_timeout_ms = timeout_ms;
+        if let Some(conn) = &self.conn {
+            conn.client().set_call_timeout_ms(timeout_ms);
+        }
+    }
+
     /// Returns whether a session has been opened.
     pub fn connected(&self) -> bool {
         self.conn.is_some()

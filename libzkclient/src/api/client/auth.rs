@@ -20,10 +20,10 @@ impl Client {
         self.may_block()?;
         let wait = Arc::new(Wait::default());
         self.add_auth(scheme, auth, Some(Done::Wait(wait.clone())))?;
-        match wait.take(deadline(self.shared.call_timeout_ms)) {
+        match wait.take(deadline(self.call_timeout_ms())) {
             Some(answer) => answer.map(|_| ()),
             None => {
-                let waited_ms = self.shared.call_timeout_ms;
+                let waited_ms = self.call_timeout_ms();
                 Err(Error::Timeout { waited_ms, maybe_executed: true })
             }
         }

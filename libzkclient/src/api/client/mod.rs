@@ -12,6 +12,7 @@ mod background;
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -64,7 +65,7 @@ pub struct Client {
 
 struct ClientShared {
     handle: Arc<Handle<ClientKind>>,
-    call_timeout_ms: u64,
+    call_timeout_ms: AtomicU64,
     process: u32,
 }
 
@@ -95,7 +96,13 @@ impl Client {
 
     /// Returns how long a call waits for its reply, in milliseconds. Zero means no limit.
     pub fn call_timeout_ms(&self) -> u64 {
-        self.shared.call_timeout_ms
+        self.shared.call_timeout_ms.load(Ordering::Relaxed)
+    }
+
+    /// Changes the timeout of later calls for all clones. This is public only for zkctl's shell.
+    #[doc(hidden)]
+    pub fn set_call_timeout_ms(&self, timeout_ms: u64) {
+        self.shared.call_timeout_ms.store(timeout_ms, Ordering::Relaxed);
     }
 
     /// Opens a session without waiting for a connection. Calls can be made immediately.
@@ -167,7 +174,7 @@ impl Client {
 
         let shared = ClientShared {
             handle,
-            call_timeout_ms: settings.call_timeout_ms,
+            call_timeout_ms: AtomicU64::new(settings.call_timeout_ms),
             process: std::process::id(),
         };
         Ok(Client { shared: Arc::new(shared) })
@@ -181,7 +188,7 @@ impl Client {
     /// [`Settings::connect`] to also get the reason for a timeout.
     pub fn connect(settings: Settings) -> Result<Client> {
         let client = Client::open(settings)?;
-        client.wait_connected(client.shared.call_timeout_ms)?;
+        client.wait_connected(client.call_timeout_ms())?;
         Ok(client)
     }
 
@@ -359,7 +366,7 @@ impl Client {
         call: Call<'_, R, E>,
         watcher: Option<Watcher>,
     ) -> Result<R> {
-        self.run_with(call, watcher, self.shared.call_timeout_ms)
+        self.run_with(call, watcher, self.call_timeout_ms())
     }
 
     /// Runs a call like [`Client::run_watching`], with a custom timeout. Zero means no limit.
@@ -402,7 +409,7 @@ impl Client {
         then: impl FnOnce(Result<R>) + Send + 'static,
     ) -> Result<Ticket> {
         let watcher = self.watcher_of(call.watches);
-        self.start_with(call, watcher, self.shared.call_timeout_ms, then)
+        self.start_with(call, watcher, self.call_timeout_ms(), then)
     }
 
     /// Starts a call like [`Client::start`], with a custom watcher and timeout. A timeout of zero
@@ -482,7 +489,7 @@ impl Client {
     /// Fails with one of the [common errors](Client#errors), except that an error code from the
     /// server is returned in the header.
     pub fn raw(&self, op: Op, body: impl FnOnce(&mut Vec<u8>)) -> Result<(ReplyHeader, Vec<u8>)> {
-        let answer = self.wait_for(self.shared.call_timeout_ms, |done| {
+        let answer = self.wait_for(self.call_timeout_ms(), |done| {
             let submitted = self.shared.handle.submit(op, body, Extra::default(), done);
             submitted.map_err(|(error, _)| error)
         });

@@ -200,3 +200,18 @@ fn a_sequential_znode_without_a_prefix_is_created_under_the_root() {
     let ran = fed(server.address(), &["shell"], &script);
     assert!(ran.exit == 2 && ran.error.contains("outside the chroot"), "{ran:?}");
 }
+
+#[test]
+fn the_timeout_of_a_line_applies_to_its_requests() {
+    let server = super::patient_server();
+    let line = format!("exec {} --timeout 10m --session-timeout 10m", zkctl_at(&server));
+    let mut shell = Terminal::run(&line);
+    shell.expect("/> ");
+    server.signal("STOP");
+    shell.press("pwd --timeout 99999999\r");
+    shell.expect("ignoring the option");
+    shell.expect("/> ");
+    shell.press("get --timeout 1 /\r");
+    shell.expect("no answer within");
+    server.signal("CONT");
+}
