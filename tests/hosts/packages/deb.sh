@@ -48,7 +48,8 @@ is_installed() {
     check "the links of the installed pages lead to files" sh_on h1 'cd /usr/share/doc/zk-agent &&
         ls README.md $(grep -Poh "\]\(\K[^)#: ]+(?=[)#])" *.md)'
     check "zoo.cfg is a copy of the template" on h1 cmp /usr/share/zk-agent/zoo.cfg /etc/zk-agent/zoo.cfg
-    check "... and no conffile can interrupt an upgrade" is '' on h1 dpkg-query -W -f '${Conffiles}' zk-agent
+    check "... and is not a conffile, which could interrupt an upgrade" \
+        is /etc/needrestart/conf.d/zk-agent.conf on h1 cat /var/lib/dpkg/info/zk-agent.conffiles
     on h1 zkctl create /kept here > /dev/null
 }
 

@@ -33,6 +33,7 @@ install_on() { # install_on NAME: what the packages do
     host_copy "$binaries"/* "$name:/usr/bin"
     rm -rf "$binaries"
     host_copy "$units"/*.{service,socket,target,slice,timer} "$name:/lib/systemd/system"
+    host_copy "$units/../packaging/lib/record-restrictions" "$name:/usr/lib/zk-agent"
     host_copy "$units"/*.catalog "$name:/usr/lib/systemd/catalog"
     host_copy "$units/zk-agent.sysusers" "$name:/tmp"
     sh_on "$name" 'mv /tmp/zk-agent.sysusers /usr/lib/sysusers.d/zk-agent.conf &&

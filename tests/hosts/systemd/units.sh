@@ -19,6 +19,7 @@ for program in zk-agent zkctl; do
     printf '#!/bin/sh\n' > "$root/usr/bin/$program"
     chmod +x "$root/usr/bin/$program"
 done
+install -D -t "$root/usr/lib/zk-agent" "$units/../packaging/lib/record-restrictions"
 names=()
 for file in "$units"/*.{service,socket,target,slice,timer}; do
     names+=("$(basename "$file" | sed 's/@\./@1./')")
@@ -39,6 +40,8 @@ if [ "$version" -ge 254 ]; then
 fi
 
 for file in "$units"/*.service; do
+    # This unit has no sandbox, for the reason given in its file.
+    [ "${file##*/}" != zk-agent-restrictions@.service ] || continue
     if said=$(systemd-analyze security --no-pager --offline=true --threshold="${most/./}" "$file" 2>&1); then
         echo "units: $(basename "$file"): $(tail -1 <<< "$said" | sed 's/.*: //')"
     else
