@@ -7,8 +7,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::host;
-use crate::library::{self, Library, WorkDir};
+use crate::builder::{BuildOptions, Builder, C_API, DIST};
+use crate::host::{self, WorkDir};
+use crate::library::{self, Library};
 
 /// The number in the SONAME. It changes when linked programs must be relinked.
 const ABI: &str = "1";
@@ -48,12 +49,7 @@ const SECTIONS: &[(&str, &str)] = &[
 ];
 
 /// Writes `include/zkclient.h`, or with `--check` fails if it is stale.
-pub fn header(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {
-    let check = match arguments.next().as_deref() {
-        None => false,
-        Some("--check") => true,
-        Some(word) => return Err(format!("unknown option {word}")),
-    };
+pub fn header(check: bool, root: &Path) -> Result<(), String> {
     let file = root.join("include/zkclient.h");
     let made = make_header(root)?;
     if !check {
@@ -61,10 +57,10 @@ pub fn header(mut arguments: impl Iterator<Item = String>, root: &Path) -> Resul
     }
     let there = std::fs::read_to_string(&file)
         .map_err(|error| format!("{}: {error}; cargo xtask header makes it", file.display()))?;
-    match there == made {
-        true => Ok(()),
-        false => Err(format!("{} is stale: run cargo xtask header", file.display())),
+    if there != made {
+        return Err(format!("{} is stale: run cargo xtask header", file.display()));
     }
+    Ok(())
 }
 
 fn make_header(root: &Path) -> Result<String, String> {
@@ -107,7 +103,7 @@ fn with_sections(header: &str) -> Result<String, String> {
 }
 
 /// The options of a build of the C library.
-pub struct Build {
+pub struct CapiBuild {
     /// The output folder, laid out like a prefix.
     pub out: PathBuf,
     /// Cargo's profile.
@@ -120,56 +116,57 @@ pub struct Build {
     pub debug: bool,
 }
 
-/// Builds libzkclient for C into `--out` (`target/capi`): `include`, `lib`, `lib/pkgconfig`,
-/// `lib/cmake`. `--prefix` is written into the files for pkg-config and CMake; `--libdir` is the
-/// library folder below it.
-pub fn run(
-    arguments: impl Iterator<Item = String>,
-    root: &Path,
-    target: &Path,
-) -> Result<(), String> {
-    let arguments: Vec<String> = arguments.collect();
-    let mut build = Build {
-        out: target.join("capi"),
-        profile: library::DIST.to_owned(),
-        prefix: String::new(),
-        libdir: "lib".to_owned(),
+#[derive(clap::Args)]
+pub struct CapiOptions {
+    /// The output directory [default: target/capi]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// The prefix in the pkg-config file [default: the output directory]
+    #[arg(long)]
+    prefix: Option<String>,
+    /// The library directory below the prefix
+    #[arg(long, value_name = "DIR", default_value = "lib")]
+    libdir: String,
+    /// Cargo's profile
+    #[arg(long, default_value = DIST)]
+    profile: String,
+    #[command(flatten)]
+    build: BuildOptions,
+}
+
+pub fn run(options: CapiOptions, root: &Path, target: &Path) -> Result<(), String> {
+    let out = options.out.unwrap_or_else(|| target.join("capi"));
+    let prefix = options.prefix.filter(|prefix| !prefix.is_empty());
+    let build = CapiBuild {
+        prefix: prefix.unwrap_or_else(|| out.to_string_lossy().into_owned()),
+        out,
+        profile: options.profile,
+        libdir: options.libdir,
         debug: false,
     };
-    let mut words = arguments.iter();
-    while let Some(word) = words.next() {
-        let value = words.next().ok_or_else(|| format!("{word} needs a value"))?;
-        match word.as_str() {
-            "--out" => build.out = PathBuf::from(value),
-            "--profile" => build.profile.clone_from(value),
-            "--prefix" => build.prefix.clone_from(value),
-            "--libdir" => build.libdir.clone_from(value),
-            _ => return Err(format!("unknown option {word}")),
-        }
-    }
-    if build.prefix.is_empty() {
-        build.prefix = build.out.to_string_lossy().into_owned();
-    }
-    make(&build, root, target)?;
+    make(&build, &options.build.single(root, target)?)?;
     println!("{}", build.out.display());
     Ok(())
 }
 
 /// Builds and links the library, and writes its files.
-pub fn make(build: &Build, root: &Path, target: &Path) -> Result<(), String> {
-    let (lib, include) = (build.out.join(&build.libdir), build.out.join("include"));
+pub fn make(build: &CapiBuild, builder: &Builder) -> Result<(), String> {
+    let Builder { root, target, toolchain, .. } = builder;
+    let lib = build.out.join(&build.libdir);
+    let include = build.out.join("include");
     let work_dir = WorkDir::new(target, "capi")?;
     let work = work_dir.path();
     for folder in [&include.join("zkclient"), &lib.join("pkgconfig"), &lib.join("cmake/zkclient")] {
         host::folder(folder)?;
     }
-    let built = library::build(root, target, &build.profile, &["zkclient-capi"])?;
+    let built = builder.build(&build.profile, &[C_API])?;
     for header in HEADERS {
         host::copy(&root.join("include").join(header), &include.join(header))?;
     }
     let folder = root.join("libzkclient/capi");
     let symbols = host::read(&folder.join("symbols.txt"))?;
     let library = Library {
+        toolchain,
         name: "zkclient",
         abi: ABI,
         version: env!("CARGO_PKG_VERSION"),

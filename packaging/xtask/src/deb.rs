@@ -5,35 +5,42 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::builder::Builder;
 use crate::changelog::Changelog;
-use crate::stage::{self, Layout};
-use crate::{host, licences, tools};
+use crate::stage::{self, Layout, PackageOptions};
+use crate::{crates, elf, host, licences, tools};
 
-/// The crate that is linked into each package with a binary.
-const HOLDS: &[(&str, &str)] = &[
-    ("zk-agent", "zk-agent"),
-    ("zkctl", "zkctl"),
-    ("libzkclient1", "zkclient-capi"),
-    ("libzkclient-dev", "zkclient-capi"),
-    ("libzkclient-compat", "zkclient-dropin"),
-];
+const DEVELOPMENT_PACKAGE: &str = "libzkclient-dev";
 
-/// Builds the packages into `--out` (`target/deb`). `--version` overrides the changelog's version,
-/// for testing upgrades.
-pub fn run(
-    arguments: impl Iterator<Item = String>,
-    root: &Path,
+pub fn run(options: PackageOptions, root: &Path, target: &Path) -> Result<(), String> {
+    let builders = options.build.for_packaging(root, target, &[tools::BUILD, tools::DEB])?;
+    let out = options.out.unwrap_or_else(|| target.join("deb"));
+    make(&builders, &Changelog::load(root, options.version.as_deref())?, &out, target)
+}
+
+/// Builds the packages of all builders into `out`.
+pub fn make(
+    builders: &[Builder],
+    changelog: &Changelog,
+    out: &Path,
     target: &Path,
 ) -> Result<(), String> {
-    let (out, version) = stage::options(arguments, target.join("deb"))?;
-    tools::check(&[tools::BUILD, tools::DEB])?;
     let work = target.join("xtask/deb");
     // Leftovers of an earlier build would be packed again.
     let _ = std::fs::remove_dir_all(&work);
-    let source = work.join("zk-agent");
+    for builder in builders {
+        let source = work.join(builder.toolchain.machine());
+        prepare(builder, changelog, &source)?;
+        pack(builder, &source, &changelog.seconds)?;
+    }
+    stage::collect(&work, "deb", out)
+}
+
+/// Creates the source directory for debhelper, with `debian/` and the staged files.
+fn prepare(builder: &Builder, changelog: &Changelog, source: &Path) -> Result<(), String> {
+    let root = &builder.root;
     let debian = source.join("debian");
     host::folder(&debian.join("source"))?;
-    let changelog = Changelog::load(root, version.as_deref())?;
     for file in stage::files(&root.join("packaging/deb"))? {
         let to = debian.join(file.file_name().unwrap_or_default());
         host::copy(&file, &to)?;
@@ -44,29 +51,28 @@ pub fn run(
     let text = host::read(&preinst)?.replace("@FORMAT@", &stage::format(root)?);
     host::write(&preinst, &text)?;
     let ours = host::read(&debian.join("copyright"))?;
-    for (package, name) in HOLDS {
-        let theirs = licences::third_parties(root, name, true)?;
+    let linked = crates::linked([builder])?;
+    for (package, name) in crates::by_package(DEVELOPMENT_PACKAGE) {
+        let theirs = licences::third_parties(&linked, name, true)?;
         host::write(&debian.join(format!("{package}.copyright")), &format!("{ours}\n{theirs}"))?;
     }
+    let multiarch = match builder.toolchain.release_architecture() {
+        Some(architecture) => architecture.multiarch(),
+        None => host::output(Command::new("dpkg-architecture").arg("-qDEB_HOST_MULTIARCH"))?,
+    };
     let layout = Layout {
-        libdir: format!("lib/{}", asked("dpkg-architecture", &["-qDEB_HOST_MULTIARCH"], &source)?),
-        units: "lib/systemd/system",
+        prefix: "/usr",
+        libdir: format!("lib/{}", multiarch.trim()),
+        units: Some("lib/systemd/system"),
         zsh: "usr/share/zsh/vendor-completions",
-        development: "libzkclient-dev",
+        development: DEVELOPMENT_PACKAGE,
         readme: "README.Debian",
         date: changelog.day.clone(),
     };
-    stage::make(&layout, &source.join("staged"), root, target)?;
-    pack(&source, &changelog.seconds)?;
-    stage::collect(&work, "deb", &out)
+    stage::make(&layout, &source.join("staged"), builder)
 }
 
-fn asked(tool: &str, words: &[&str], folder: &Path) -> Result<String, String> {
-    let output = host::output(Command::new(tool).args(words).current_dir(folder))?;
-    Ok(output.trim().to_owned())
-}
-
-fn pack(source: &Path, seconds: &str) -> Result<(), String> {
+fn pack(builder: &Builder, source: &Path, seconds: &str) -> Result<(), String> {
     let mut pack = Command::new("dpkg-buildpackage");
     // `-d` skips the check of build dependencies: cargo need not be a package.
     pack.args(["-b", "-us", "-uc", "-d", "-nc"]).current_dir(source);
@@ -74,6 +80,10 @@ fn pack(source: &Path, seconds: &str) -> Result<(), String> {
     for name in ["DEB_BUILD_OPTIONS", "DEB_BUILD_PROFILES", "DEB_BUILD_MAINT_OPTIONS", "DH_OPTIONS"]
     {
         pack.env_remove(name);
+    }
+    if let Some(architecture) = builder.toolchain.release_architecture() {
+        pack.args(["--host-arch", architecture.debian_name()]);
+        pack.env("GLIBC_BASELINE", elf::GLIBC_BASELINE).env("CC", builder.toolchain.c_tool("cc"));
     }
     stage::run_packer(&mut pack, "dpkg-dev")
 }

@@ -6,56 +6,49 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::host;
-use crate::library::{self, Library, WorkDir};
+use crate::builder::{BuildOptions, Builder, DIST, DROP_IN};
+use crate::host::{self, WorkDir};
+use crate::library::{self, Library};
 
-/// Builds everything into a folder, `target/dropin` unless `--out` names another.
-pub fn run(
-    arguments: impl Iterator<Item = String>,
-    root: &Path,
-    target: &Path,
-) -> Result<(), String> {
-    let arguments: Vec<String> = arguments.collect();
-    let mut out = target.join("dropin");
-    let mut profile = library::DIST.to_owned();
-    let mut words = arguments.iter();
-    while let Some(word) = words.next() {
-        let value = words.next().ok_or_else(|| format!("{word} needs a value"))?;
-        match word.as_str() {
-            "--out" => out = PathBuf::from(value),
-            "--profile" => profile.clone_from(value),
-            _ => return Err(format!("unknown option {word}")),
-        }
-    }
-    make(&out, &profile, false, root, target)?;
+#[derive(clap::Args)]
+pub struct DropInOptions {
+    /// The output directory [default: target/dropin]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Cargo's profile
+    #[arg(long, default_value = DIST)]
+    profile: String,
+    #[command(flatten)]
+    build: BuildOptions,
+}
+
+pub fn run(options: DropInOptions, root: &Path, target: &Path) -> Result<(), String> {
+    let out = options.out.unwrap_or_else(|| target.join("dropin"));
+    make(&out, &options.profile, false, &options.build.single(root, target)?)?;
     println!("{}", out.display());
     Ok(())
 }
 
 /// Links both libraries into a folder; `debug` leaves debug information in the shared objects.
-pub fn make(
-    out: &Path,
-    profile: &str,
-    debug: bool,
-    root: &Path,
-    target: &Path,
-) -> Result<(), String> {
+pub fn make(out: &Path, profile: &str, debug: bool, builder: &Builder) -> Result<(), String> {
+    let Builder { root, target, toolchain, .. } = builder;
     let work_dir = WorkDir::new(target, "dropin")?;
     let work = work_dir.path();
     host::folder(out)?;
-    let archive = library::build(root, target, profile, &["zkclient-dropin"])?;
+    let archive = builder.build(profile, &[DROP_IN])?;
     let archive = archive.join("libzkdropin.a");
     let symbols = host::read(&root.join("libzkclient/dropin/symbols.txt"))?;
     for threads in [true, false] {
         let name = if threads { "zookeeper_mt" } else { "zookeeper_st" };
         let library = Library {
+            toolchain,
             name,
             abi: "2",
             version: "0.0",
             node: None,
             names: &exported(&symbols, threads),
             archive: &archive,
-            objects: &compile(root, work, name, threads)?,
+            objects: &compile(builder, work, name, threads)?,
             debug,
         };
         library.link_shared(out, work)?;
@@ -65,16 +58,23 @@ pub fn make(
 }
 
 /// Compiles the C sources.
-fn compile(root: &Path, work: &Path, name: &str, threads: bool) -> Result<Vec<PathBuf>, String> {
+fn compile(
+    builder: &Builder,
+    work: &Path,
+    name: &str,
+    threads: bool,
+) -> Result<Vec<PathBuf>, String> {
+    let root = &builder.root;
     let mut objects = Vec::new();
     for source in ["shim", "jute"] {
         let object = work.join(format!("{name}-{source}.o"));
         host::run(
-            Command::new("cc")
+            Command::new(builder.toolchain.c_tool("cc"))
                 .args(["-std=gnu11", "-g1", "-O2", "-fPIC", "-Wall", "-Wextra", "-Werror"])
                 // As for Rust: keep this machine's paths out of the objects.
                 .arg("-ffile-prefix-map=.=/usr/src/zk-agent")
                 .arg(format!("-ffile-prefix-map={}=/usr/src/zk-agent", root.display()))
+                .args(builder.c_path_flags()?)
                 .arg(format!("-DZKD_THREADED={}", u8::from(threads)))
                 .args(["-I", "include/zookeeper", "-c", "-o"])
                 .arg(&object)

@@ -1,6 +1,7 @@
 //! Programs and files of this machine, with errors that name them.
 
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 pub fn run(command: &mut Command) -> Result<(), String> {
@@ -44,4 +45,66 @@ pub fn alias(folder: &Path, to: &str, name: &str) -> Result<(), String> {
     // The link may not exist yet.
     let _ = std::fs::remove_file(&link);
     std::os::unix::fs::symlink(to, &link).map_err(|error| format!("{}: {error}", link.display()))
+}
+
+pub fn rename(from: &Path, to: &Path) -> Result<(), String> {
+    std::fs::rename(from, to)
+        .map_err(|error| format!("{} to {}: {error}", from.display(), to.display()))
+}
+
+pub fn set_mode(path: &Path, mode: u32) -> Result<(), String> {
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))
+        .map_err(|error| format!("{}: {error}", path.display()))
+}
+
+pub fn size_bytes(path: &Path) -> Result<u64, String> {
+    let metadata = path.metadata().map_err(|error| format!("{}: {error}", path.display()))?;
+    Ok(metadata.len())
+}
+
+pub fn absolute(path: &Path) -> Result<PathBuf, String> {
+    std::path::absolute(path).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+/// Returns everything below a directory in sorted order, without following symbolic links.
+pub fn entries_below(directory: &Path) -> Result<Vec<PathBuf>, String> {
+    let describe = |error| format!("{}: {error}", directory.display());
+    let mut found = Vec::new();
+    for entry in directory.read_dir().map_err(describe)? {
+        let entry = entry.map_err(describe)?;
+        if entry.file_type().map_err(describe)?.is_dir() {
+            found.extend(entries_below(&entry.path())?);
+        }
+        found.push(entry.path());
+    }
+    found.sort();
+    Ok(found)
+}
+
+/// A private folder for the intermediate files of one build, so that builds can run in parallel. It
+/// is removed on drop.
+pub struct WorkDir(PathBuf);
+
+impl WorkDir {
+    /// Creates it below the target folder.
+    pub fn new(target: &Path, name: &str) -> Result<WorkDir, String> {
+        WorkDir::at(target.join(format!("xtask/{name}-{}", std::process::id())))
+    }
+
+    /// Creates it at a path that no other process uses.
+    pub fn at(folder: PathBuf) -> Result<WorkDir, String> {
+        self::folder(&folder)?;
+        Ok(WorkDir(folder))
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for WorkDir {
+    fn drop(&mut self) {
+        // A leftover does no harm.
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
 }

@@ -5,28 +5,22 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::{host, library};
-
-/// A third-party crate, as cargo prints it.
-struct Crate {
-    name: String,
-    version: String,
-    licence: String,
-}
+use crate::crates::{LinkedCrate, LinkedCrates};
+use crate::{builder, host};
 
 /// The third-party notice for a binary of the crate `name`: each linked crate, and each licence
 /// text once. `common` leaves out the Apache licence, for systems that ship a common copy.
-pub fn third_parties(root: &Path, name: &str, common: bool) -> Result<String, String> {
-    let crates = linked(root, name)?;
+pub fn third_parties(crates: &LinkedCrates, name: &str, common: bool) -> Result<String, String> {
+    let crates =
+        crates.values().filter(|part| part.checksum.is_some() && part.linked_into.contains(name));
     let mut text = String::from(
         "It holds, linked into it, the standard library of Rust (MIT or Apache-2.0) and these crates:\n\n",
     );
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for part in &crates {
-        let Crate { name, version, licence } = part;
-        let _ = writeln!(text, "  {name} {version}: {licence}");
+    for part in crates {
+        let LinkedCrate { name, version, license, .. } = part;
+        let _ = writeln!(text, "  {name} {version}: {license}");
         let folder = unpacked(part)?;
         for words in shown(&folder, common)? {
             texts.entry(words).or_default().push(format!("{name} {version}"));
@@ -44,34 +38,9 @@ pub fn third_parties(root: &Path, name: &str, common: bool) -> Result<String, St
     Ok(text)
 }
 
-/// Foreign crates that end up in the binary: neither build scripts nor macros.
-fn linked(root: &Path, name: &str) -> Result<Vec<Crate>, String> {
-    let tree = host::output(
-        Command::new(library::cargo())
-            .args(["tree", "--frozen", "-p", name, "-e", "normal", "--prefix", "none"])
-            .args(["--no-dedupe", "--format", "{p}|{l}"])
-            .current_dir(root),
-    )?;
-    let mut lines: Vec<&str> = tree.lines().filter(|line| !line.contains(" (")).collect();
-    lines.sort_unstable();
-    lines.dedup();
-    let mut crates = Vec::new();
-    for line in lines {
-        let odd = || format!("unexpected line of cargo tree: {line:?}");
-        let (package, licence) = line.split_once('|').ok_or_else(odd)?;
-        let (name, version) = package.split_once(" v").ok_or_else(odd)?;
-        let [name, version, licence] = [name, version, licence].map(|word| word.trim().to_owned());
-        crates.push(Crate { name, version, licence });
-    }
-    if crates.is_empty() {
-        return Err(format!("cargo tree knows no crate in {name}"));
-    }
-    Ok(crates)
-}
-
-fn unpacked(part: &Crate) -> Result<PathBuf, String> {
+fn unpacked(part: &LinkedCrate) -> Result<PathBuf, String> {
     let name = format!("{}-{}", part.name, part.version);
-    let places = library::registries()?.into_iter().map(|registry| registry.join(&name));
+    let places = builder::registries()?.into_iter().map(|registry| registry.join(&name));
     places
         .into_iter()
         .find(|place| place.is_dir())

@@ -3,8 +3,14 @@
 #![forbid(unsafe_code)]
 
 mod host;
-mod library;
 mod tools;
+mod architecture;
+mod elf;
+mod toolchain;
+mod builder;
+mod library;
+mod crates;
+mod debian;
 
 mod bench;
 mod capi;
@@ -15,10 +21,13 @@ mod documentation;
 mod manual;
 mod stage;
 mod deb;
+mod rpm;
+mod tarball;
+mod busybox;
+mod image;
 mod oci;
 mod signer;
 mod repository;
-mod rpm;
 mod sbom;
 mod static_zkctl;
 mod publish;
@@ -26,56 +35,68 @@ mod publish;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+use clap::Parser;
+use clap::error::ErrorKind;
+
+use builder::{BuildOptions, Builder};
 use host::run;
-use library::release;
 
-const USAGE: &str = "\
-usage: cargo xtask sim COUNT [FIRST]
-
-Simulates COUNT ensembles under faults on two threads, starting at seed FIRST (1).
-
-usage: cargo xtask faults [CALL...]
-
-Injects a failure into the n-th use of each system call of a running server, for every n; takes about an hour.
-
-usage: cargo xtask soak [SECONDS [ZNODES]]
-
-Loads one server with ZNODES znodes (1000000), then an ensemble of three, each for half of SECONDS (3600).
-Fails when memory, open files, disk, the age of snapshots or latencies are higher at the end than at first.
-
-usage: cargo xtask header [--check]
-
-Generates include/zkclient.h from libzkclient/src/ffi; --check fails if it is stale.
-
-usage: cargo xtask release
-
-Builds zk-agent and zkctl into target/dist as they are packaged: with LTO, and without paths of this machine.
-
-usage: cargo xtask deb [--out DIR] [--version VERSION]
-
-Builds all Debian packages into target/deb, offline after cargo fetch. The same source gives the same bytes.
-
-usage: cargo xtask rpm [--out DIR] [--version VERSION]
-
-The same for rpm, into target/rpm.
-
-usage: cargo xtask capi [--out DIR] [--prefix PREFIX] [--libdir DIR] [--profile PROFILE]
-
-Builds libzkclient for C: headers, shared and static library, and the files for pkg-config and CMake.
-
-usage: cargo xtask dropin [--out DIR] [--profile PROFILE]
-
-Links libzookeeper_mt and libzookeeper_st (.so.2 and .a) into target/dropin.
-
-usage: cargo xtask oci [--out FILE] [--binaries DIR] [--name NAME]
-
-Packs zk-agent and zkctl as an image for containers, target/oci/zk-agent.tar.
-
-usage: cargo xtask bench [--rounds N] [--seconds N] [--configs LIST] [--rows LIST] [--suites LIST] [--out FILE]
-
-Builds the server as it is packaged, installs Apache's, measures both, and prints medians and ratios as Markdown.
-cargo xtask bench --help describes the options.
-";
+/// Builds releases, packages and the C libraries, and runs benchmarks and long tests.
+#[derive(Parser)]
+#[command(bin_name = "cargo xtask", args_override_self = true)]
+enum Task {
+    /// Simulate ensembles under faults, on two threads
+    Sim {
+        /// The number of seeds
+        count: u64,
+        /// The first seed
+        #[arg(default_value_t = 1)]
+        first: u64,
+    },
+    /// Inject a failure into every use of each system call of a server (takes about an hour)
+    #[command(disable_help_flag = true)]
+    Faults {
+        #[arg(allow_hyphen_values = true)]
+        calls: Vec<String>,
+    },
+    /// Load one server and then three, and fail if resource use or latency keeps growing
+    Soak {
+        /// The duration of both runs together
+        #[arg(default_value_t = 3600)]
+        seconds: u64,
+        /// The number of znodes on the single server
+        #[arg(default_value_t = 1_000_000)]
+        znodes: u64,
+    },
+    /// Measure the server against ZooKeeper, and print the results as Markdown
+    #[command(disable_help_flag = true)]
+    Bench {
+        #[arg(allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
+    /// Generate include/zkclient.h from libzkclient/src/ffi
+    Header {
+        /// Fail if the header is stale, instead of writing it
+        #[arg(long)]
+        check: bool,
+    },
+    /// Build zk-agent and zkctl as they are packaged, into target/dist or target/TRIPLE/dist
+    Release(BuildOptions),
+    /// Build libzkclient for C, with its headers and the files for pkg-config and CMake
+    Capi(capi::CapiOptions),
+    /// Build the replacements for libzookeeper_mt and libzookeeper_st
+    Dropin(dropin::DropInOptions),
+    /// Build all Debian packages into target/deb
+    Deb(stage::PackageOptions),
+    /// Build all RPM packages into target/rpm
+    Rpm(stage::PackageOptions),
+    /// Pack the programs, the C libraries and the manual as a .tar.gz
+    Tarball(tarball::TarballOptions),
+    /// Pack zk-agent and zkctl as a container image
+    Oci(oci::OciOptions),
+    /// Build all files of a release, with repositories for apt and dnf. Uploads nothing
+    Publish(publish::PublishOptions),
+}
 
 /// The root of the workspace.
 fn root() -> PathBuf {
@@ -87,22 +108,19 @@ fn target(root: &Path) -> PathBuf {
     root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
-fn sim(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {
-    let count = arguments.next().ok_or("sim needs a number of seeds")?;
-    let first = arguments.next().unwrap_or_else(|| "1".to_owned());
-    if count.parse::<u64>().is_err() || first.parse::<u64>().is_err() {
-        return Err(format!("sim {count} {first}: not numbers"));
-    }
-    run(Command::new(library::cargo())
-        .args(["run", "--quiet", "--profile", "sim", "-p", "zk-tests", "--", "sim"])
-        .args(["-j", "2", &first, &count])
-        .current_dir(root))
+fn sim(count: u64, first: u64, builder: &Builder) -> Result<(), String> {
+    run(builder
+        .toolchain
+        .cargo("run")
+        .args(["--quiet", "--profile", "sim", "-p", "zk-tests", "--", "sim"])
+        .args(["-j", "2", &first.to_string(), &count.to_string()])
+        .current_dir(&builder.root))
 }
 
-fn faults(arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {
-    let built = release(root, &target(root))?;
+fn faults(arguments: &[String], builder: &Builder) -> Result<(), String> {
+    let built = builder.programs()?;
     run(Command::new("python3")
-        .arg(root.join("tests/faults/sweep.py"))
+        .arg(builder.root.join("tests/faults/sweep.py"))
         .arg("--all")
         .args(arguments)
         .env("ZK_AGENT_BIN", built.join("zk-agent")))
@@ -111,19 +129,15 @@ fn faults(arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), St
 /// Znodes of an ensemble in a long run, at most: its three servers share the machine.
 const ENSEMBLE_ZNODES_MAX: u64 = 100_000;
 
-fn soak(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), String> {
-    let mut number = |name: &str, usual: u64| match arguments.next() {
-        Some(text) => text.parse::<u64>().map_err(|_| format!("{name} {text}: not a number")),
-        None => Ok(usual),
-    };
-    let (seconds, znodes) = (number("SECONDS", 3600)?, number("ZNODES", 1_000_000)?);
-    let target = target(root);
-    let built = release(root, &target)?;
-    run(Command::new(library::cargo())
-        .args(["build", "--quiet", "-p", "zk-tests"])
-        .current_dir(root))?;
+fn soak(seconds: u64, znodes: u64, builder: &Builder) -> Result<(), String> {
+    let built = builder.programs()?;
+    run(builder
+        .toolchain
+        .cargo("build")
+        .args(["--quiet", "-p", "zk-tests"])
+        .current_dir(&builder.root))?;
     for (servers, znodes) in [("1", znodes), ("3", znodes.min(ENSEMBLE_ZNODES_MAX))] {
-        run(Command::new(target.join("debug/zk-test"))
+        run(Command::new(builder.target.join("debug/zk-test"))
             .args(["soak", "--servers", servers])
             .args(["--seconds", &(seconds / 2).to_string()])
             .args(["--znodes", &znodes.to_string()])
@@ -132,27 +146,40 @@ fn soak(mut arguments: impl Iterator<Item = String>, root: &Path) -> Result<(), 
     Ok(())
 }
 
-fn main() -> ExitCode {
+fn run_task(task: Task) -> Result<(), String> {
     let root = root();
-    let mut arguments = std::env::args().skip(1);
-    let result = match arguments.next().as_deref() {
-        Some("bench") => bench::run(arguments, &root, &target(&root)),
-        Some("faults") => faults(arguments, &root),
-        Some("sim") => sim(arguments, &root),
-        Some("soak") => soak(arguments, &root),
-        Some("header") => capi::header(arguments, &root),
-        Some("deb") => deb::run(arguments, &root, &target(&root)),
-        Some("rpm") => rpm::run(arguments, &root, &target(&root)),
-        Some("release") => release(&root, &target(&root)).map(|_| ()),
-        Some("capi") => capi::run(arguments, &root, &target(&root)),
-        Some("dropin") => dropin::run(arguments, &root, &target(&root)),
-        Some("oci") => oci::run(arguments, &root, &target(&root)),
-        Some("publish") => publish::run(arguments, &root, &target(&root)),
-        Some("--help" | "-h") | None => {
-            print!("{USAGE}\n{}", publish::USAGE);
-            return ExitCode::SUCCESS;
-        }
-        Some(other) => Err(format!("unknown task {other}; see cargo xtask --help")),
+    let target = target(&root);
+    let host_builder = Builder::host(&root, &target);
+    match task {
+        Task::Sim { count, first } => sim(count, first, &host_builder),
+        Task::Faults { calls } => faults(&calls, &host_builder),
+        Task::Soak { seconds, znodes } => soak(seconds, znodes, &host_builder),
+        Task::Bench { options } => bench::run(&options, &host_builder),
+        Task::Header { check } => capi::header(check, &root),
+        Task::Release(options) => options
+            .builders(&root, &target)?
+            .iter()
+            .try_for_each(|builder| builder.programs().map(drop)),
+        Task::Capi(options) => capi::run(options, &root, &target),
+        Task::Dropin(options) => dropin::run(options, &root, &target),
+        Task::Deb(options) => deb::run(options, &root, &target),
+        Task::Rpm(options) => rpm::run(options, &root, &target),
+        Task::Tarball(options) => tarball::run(options, &root, &target),
+        Task::Oci(options) => oci::run(options, &root, &target),
+        Task::Publish(options) => publish::run(options, &root, &target),
+    }
+}
+
+fn main() -> ExitCode {
+    let result = match Task::try_parse() {
+        Ok(task) => run_task(task),
+        Err(message) => match message.kind() {
+            ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+                print!("{message}");
+                Ok(())
+            }
+            _ => Err(message.to_string().trim_end().to_owned()),
+        },
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

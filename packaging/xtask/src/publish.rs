@@ -3,164 +3,220 @@
 //! It uploads nothing. Tools, key and arguments are checked before anything is compiled, and the
 //! folder gets its name only when it is complete.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::library::{self, WorkDir};
+use clap::builder::{PathBufValueParser, TypedValueParser};
+
+use crate::builder::{BuildOptions, Builder};
+use crate::changelog::Changelog;
+use crate::debian::DebianPackages;
+use crate::host::WorkDir;
+use crate::image::{ContainerImage, ImageVariant, SourceCommit};
 use crate::repository::{self, Repositories};
 use crate::signer::{self, Signer};
 use crate::tools::{self, Tool};
-use crate::{deb, host, oci, rpm, sbom, stage, static_zkctl};
-
-pub const USAGE: &str = "\
-usage: cargo xtask publish [--key KEY] [--url URL] [--previous DIR] [--out DIR]
-                           [--binaries DIR] [--debs DIR] [--rpms DIR]
-
-Builds all files of a release into target/publish: .deb, .rpm, a static zkctl, the image, an SBOM,
-checksums, and repositories for apt and dnf. Uploads nothing.
-  --key KEY       sign with this key of gpg
-  --url URL       where the folder will be served; adds the files that point apt and dnf at it
-  --previous DIR  the folder of the last release; its packages stay in the repositories
-  --out DIR       another folder, which must be missing or empty
-  --binaries DIR  use what cargo xtask release has built (target/dist)
-  --debs DIR      use what cargo xtask deb has built
-  --rpms DIR      use what cargo xtask rpm has built
-";
+use crate::{deb, host, oci, rpm, sbom, stage, static_zkctl, tarball};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// For the image and the checksums.
 const TOOLS: &[Tool] = &[("git", "git"), ("ldd", "libc-bin"), ("sha256sum", "coreutils")];
 
-#[derive(Default)]
-struct Call {
+#[derive(clap::Args)]
+pub struct PublishOptions {
+    /// Sign with this GnuPG key
+    #[arg(long)]
     key: Option<String>,
+    /// Where the directory will be served. Adds the files that point apt and dnf at it
+    #[arg(long)]
     url: Option<String>,
+    /// Fail unless this Git tag, such as v1.2.3, matches the version in Cargo.toml
+    #[arg(long)]
+    tag: Option<String>,
+    /// The directory of the previous release, whose packages stay in the repositories
+    #[arg(long, value_name = "DIR", value_parser = absolute_path())]
     previous: Option<PathBuf>,
+    /// The output directory, which must be missing or empty [default: target/publish]
+    #[arg(long, value_name = "DIR", value_parser = absolute_path())]
     out: Option<PathBuf>,
+    /// Use the output of `cargo xtask release`
+    #[arg(long, value_name = "DIR", value_parser = absolute_path(), conflicts_with = "arch")]
     binaries: Option<PathBuf>,
+    /// Use the output of `cargo xtask deb`
+    #[arg(long, value_name = "DIR", value_parser = absolute_path(), conflicts_with = "arch")]
     debs: Option<PathBuf>,
+    /// Use the output of `cargo xtask rpm`
+    #[arg(long, value_name = "DIR", value_parser = absolute_path(), conflicts_with = "arch")]
     rpms: Option<PathBuf>,
+    #[command(flatten)]
+    build: BuildOptions,
 }
 
-fn parse(mut words: impl Iterator<Item = String>) -> Result<Option<Call>, String> {
-    let mut call = Call::default();
-    while let Some(word) = words.next() {
-        if word == "--help" {
-            return Ok(None);
-        }
-        let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
-        let mut path = || std::path::absolute(value()?).map_err(|error| format!("{word}: {error}"));
-        match word.as_str() {
-            "--previous" => call.previous = Some(path()?),
-            "--out" => call.out = Some(path()?),
-            "--binaries" => call.binaries = Some(path()?),
-            "--debs" => call.debs = Some(path()?),
-            "--rpms" => call.rpms = Some(path()?),
-            "--key" => call.key = Some(value()?),
-            "--url" => call.url = Some(value()?.trim_end_matches('/').to_owned()),
-            _ => return Err(format!("unknown option {word}\n{USAGE}")),
-        }
-    }
-    Ok(Some(call))
+fn absolute_path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(std::path::absolute)
 }
 
-/// Everything that can be checked without building.
-fn check(call: &Call) -> Result<(), String> {
+fn required_tools(options: &PublishOptions) -> [&'static [Tool]; 7] {
     let needed = |needed: bool, list: &'static [Tool]| if needed { list } else { &[] };
-    tools::check(&[
+    [
         TOOLS,
         tools::BUILD,
-        static_zkctl::TOOLS,
+        tarball::TOOLS,
         repository::TOOLS,
-        needed(call.debs.is_none(), tools::DEB),
-        needed(call.rpms.is_none(), tools::RPM),
-        needed(call.key.is_some(), signer::TOOLS),
-    ])?;
-    if let Some(url) = &call.url {
+        needed(options.debs.is_none(), tools::DEB),
+        needed(options.rpms.is_none(), tools::RPM),
+        needed(options.key.is_some(), signer::TOOLS),
+    ]
+}
+
+/// Checks the options, as far as that is possible without building.
+fn check(options: &PublishOptions) -> Result<(), String> {
+    if let Some(tag) = &options.tag
+        && tag.strip_prefix('v') != Some(VERSION)
+    {
+        return Err(format!("--tag {tag}: the version in Cargo.toml requires the tag v{VERSION}"));
+    }
+    if let Some(url) = &options.url {
         let known = ["https://", "http://", "file:///"].iter().any(|head| url.starts_with(head));
         if !known || url.contains(char::is_whitespace) {
             return Err(format!("--url {url}: give https://HOST/PATH, without spaces"));
         }
     }
-    if let Some(previous) = &call.previous
+    if let Some(previous) = &options.previous
         && ![repository::POOL, repository::PACKAGES].iter().all(|part| previous.join(part).is_dir())
     {
         let previous = previous.display();
         return Err(format!("--previous {previous}: not a folder of cargo xtask publish"));
     }
-    if let Some(out) = &call.out
+    if let Some(out) = &options.out
         && out.exists()
         && !out.read_dir().is_ok_and(|mut entries| entries.next().is_none())
     {
         return Err(format!("--out {}: not an empty folder", out.display()));
     }
-    for (folder, kind) in [(&call.debs, "deb"), (&call.rpms, "rpm")] {
+    for (folder, kind) in [(&options.debs, "deb"), (&options.rpms, "rpm")] {
         folder.as_deref().map(|folder| packages(folder, kind)).transpose()?;
     }
     Ok(())
 }
 
 /// Builds the folder.
-pub fn run(words: impl Iterator<Item = String>, root: &Path, target: &Path) -> Result<(), String> {
-    let Some(call) = parse(words)? else {
-        print!("{USAGE}");
-        return Ok(());
-    };
-    check(&call)?;
-    let glibc = static_zkctl::glibc()?;
-    let signer = call.key.as_deref().map(Signer::new).transpose()?;
-    let out = call.out.clone().unwrap_or_else(|| target.join("publish"));
+pub fn run(options: PublishOptions, root: &Path, target: &Path) -> Result<(), String> {
+    let builders = options.build.for_packaging(root, target, &required_tools(&options))?;
+    check(&options)?;
+    let glibc_versions = glibc_versions(&builders)?;
+    let signer = options.key.as_deref().map(Signer::new).transpose()?;
+    let out = options.out.clone().unwrap_or_else(|| target.join("publish"));
     let name = out.file_name().ok_or("--out needs the name of a folder")?;
     let partial = format!("{}.partial-{}", name.display(), std::process::id());
     let work = WorkDir::at(out.with_file_name(partial))?;
-    let sbom = sbom::cyclonedx(root, &glibc)?;
+    let sbom = sbom::cyclonedx(&builders, &glibc_versions)?;
     host::write(&work.path().join(format!("zk-agent-{VERSION}.cdx.json")), &sbom)?;
-    add_programs(&call, work.path(), root, target)?;
-    add_packages(&call, signer.as_ref(), work.path(), root, target)?;
+    add_archives(&options, &builders, work.path())?;
+    add_images(&options, &builders, work.path(), root)?;
+    add_packages(&options, &builders, signer.as_ref(), work.path(), root, target)?;
     add_checksums(signer.as_ref(), work.path())?;
     // The web server is another user.
     host::run(Command::new("chmod").args(["-R", "a+rX"]).arg(work.path()))?;
-    if call.out.is_none() && out.exists() {
+    if options.out.is_none() && out.exists() {
         std::fs::remove_dir_all(&out).map_err(|error| format!("{}: {error}", out.display()))?;
     }
     std::fs::rename(work.path(), &out).map_err(|error| format!("{}: {error}", out.display()))?;
     println!("{}", out.display());
+    if options.build.arch.is_empty() {
+        eprintln!(
+            "xtask: built only for this machine; for a public release give --arch amd64,arm64"
+        );
+    }
     if signer.is_none() {
         eprintln!("xtask: nothing is signed; for a public release give --key");
     }
     Ok(())
 }
 
-/// Adds the static zkctl and the image.
-fn add_programs(call: &Call, out: &Path, root: &Path, target: &Path) -> Result<(), String> {
-    let binaries = call.binaries.clone().map_or_else(|| library::release(root, target), Ok)?;
-    static_zkctl::pack(&binaries, out, root, target)?;
-    let image = out.join(format!("zk-agent-{VERSION}-{}.oci.tar", std::env::consts::ARCH));
-    oci::run(
-        [option("--binaries", &binaries), option("--out", &image)].into_iter().flatten(),
-        root,
-        target,
-    )
+/// Returns the upstream versions of the C library in the static zkctl and in the images.
+fn glibc_versions(builders: &[Builder]) -> Result<BTreeSet<String>, String> {
+    let mut versions = BTreeSet::new();
+    for builder in builders {
+        if builder.toolchain.is_native() {
+            versions.insert(static_zkctl::glibc()?);
+        }
+        if let Some(architecture) = builder.toolchain.release_architecture() {
+            let version = DebianPackages::new(architecture, &builder.target).version("libc6")?;
+            versions.extend(version.split('-').next().map(str::to_owned));
+        }
+    }
+    Ok(versions)
+}
+
+/// Adds the static zkctl and, with `--arch`, the tarballs.
+fn add_archives(options: &PublishOptions, builders: &[Builder], out: &Path) -> Result<(), String> {
+    for builder in builders {
+        if builder.toolchain.is_native() {
+            let binaries = options.binaries.clone().map_or_else(|| builder.programs(), Ok)?;
+            static_zkctl::pack(&binaries, out, builder)?;
+        }
+        if !options.build.arch.is_empty() {
+            tarball::make(builder, out)?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds an image for each architecture, and one that combines them.
+fn add_images(
+    options: &PublishOptions,
+    builders: &[Builder],
+    out: &Path,
+    root: &Path,
+) -> Result<(), String> {
+    let commit = SourceCommit::of(root)?;
+    let mut variants = vec![ImageVariant::Minimal];
+    // BusyBox has to be downloaded, and a build without `--arch` works offline.
+    if !options.build.arch.is_empty() {
+        variants.push(ImageVariant::Busybox);
+    }
+    for variant in variants {
+        let write = |images: &[ContainerImage], platform: &str| {
+            let file = format!("zk-agent-{VERSION}{}-{platform}.oci.tar", variant.suffix());
+            oci::write_archive(images, &variant.default_name(), &commit, &out.join(file))
+        };
+        let mut images = Vec::new();
+        for builder in builders {
+            let image =
+                ContainerImage::build(builder, variant, options.binaries.as_deref(), &commit)?;
+            write(std::slice::from_ref(&image), builder.toolchain.machine())?;
+            images.push(image);
+        }
+        if images.len() > 1 {
+            write(&images, "multiarch")?;
+        }
+    }
+    Ok(())
 }
 
 /// Adds the packages and their repositories.
 fn add_packages(
-    call: &Call,
+    options: &PublishOptions,
+    builders: &[Builder],
     signer: Option<&Signer>,
     out: &Path,
     root: &Path,
     target: &Path,
 ) -> Result<(), String> {
-    if call.debs.is_none() {
-        deb::run(std::iter::empty(), root, target)?;
+    let changelog = Changelog::load(root, None)?;
+    if options.debs.is_none() {
+        deb::make(builders, &changelog, &target.join("deb"), target)?;
     }
-    if call.rpms.is_none() {
-        rpm::run(std::iter::empty(), root, target)?;
+    if options.rpms.is_none() {
+        rpm::make(builders, &changelog, &target.join("rpm"), target)?;
     }
-    let debs = packages(call.debs.as_deref().unwrap_or(&target.join("deb")), "deb")?;
-    let rpms = packages(call.rpms.as_deref().unwrap_or(&target.join("rpm")), "rpm")?;
-    let (url, previous) = (call.url.as_deref(), call.previous.as_deref());
+    let debs = packages(options.debs.as_deref().unwrap_or(&target.join("deb")), "deb")?;
+    let rpms = packages(options.rpms.as_deref().unwrap_or(&target.join("rpm")), "rpm")?;
+    let url = options.url.as_deref().map(|url| url.trim_end_matches('/'));
+    let previous = options.previous.as_deref();
     let repositories = Repositories { out, url, previous, signer };
     repositories.make_apt(&debs)?;
     repositories.make_dnf(&rpms)?;
@@ -201,8 +257,4 @@ fn packages(folder: &Path, kind: &str) -> Result<Vec<PathBuf>, String> {
         }
     }
     Ok(found)
-}
-
-fn option(name: &str, path: &Path) -> [String; 2] {
-    [name.to_owned(), path.to_string_lossy().into_owned()]
 }

@@ -5,63 +5,73 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::builder::Builder;
 use crate::changelog::Changelog;
-use crate::stage::{self, Layout};
-use crate::{host, licences, tools};
+use crate::stage::{self, Layout, PackageOptions};
+use crate::{host, tools};
 
-/// The crate that is linked into each package.
-const HOLDS: &[(&str, &str)] = &[
-    ("zk-agent", "zk-agent"),
-    ("zkctl", "zkctl"),
-    ("libzkclient1", "zkclient-capi"),
-    ("libzkclient-devel", "zkclient-capi"),
-    ("libzkclient-compat", "zkclient-dropin"),
-];
+pub fn run(options: PackageOptions, root: &Path, target: &Path) -> Result<(), String> {
+    let builders = options.build.for_packaging(root, target, &[tools::BUILD, tools::RPM])?;
+    let out = options.out.unwrap_or_else(|| target.join("rpm"));
+    make(&builders, &Changelog::load(root, options.version.as_deref())?, &out, target)
+}
 
-/// Builds the packages into `--out` (`target/rpm`). `--version` overrides the changelog's version,
-/// for testing upgrades.
-pub fn run(
-    arguments: impl Iterator<Item = String>,
-    root: &Path,
+/// Builds the packages of all builders into `out`.
+pub fn make(
+    builders: &[Builder],
+    changelog: &Changelog,
+    out: &Path,
     target: &Path,
 ) -> Result<(), String> {
-    let (out, version) = stage::options(arguments, target.join("rpm"))?;
-    tools::check(&[tools::BUILD, tools::RPM])?;
     let work = target.join("xtask/rpm");
     // Leftovers of an earlier build would be packed again.
     let _ = std::fs::remove_dir_all(&work);
-    let staged = work.join("staged");
-    host::folder(&staged)?;
-    let changelog = Changelog::load(root, version.as_deref())?;
-    let libdir = evaluated("%{_libdir}")?;
+    for builder in builders {
+        let staged = work.join(builder.toolchain.machine());
+        prepare(builder, changelog, &staged)?;
+        pack(builder, &work, &staged, changelog)?;
+    }
+    stage::collect(&work.join("packages"), "rpm", out)
+}
+
+fn prepare(builder: &Builder, changelog: &Changelog, staged: &Path) -> Result<(), String> {
+    let libdir = evaluated(builder, "%{_libdir}")?;
     let libdir = libdir.strip_prefix("/usr/").ok_or_else(|| format!("_libdir is {libdir}"))?;
     let layout = Layout {
+        prefix: "/usr",
         libdir: libdir.to_owned(),
-        units: "usr/lib/systemd/system",
+        units: Some("usr/lib/systemd/system"),
         zsh: "usr/share/zsh/site-functions",
         development: "libzkclient-devel",
         readme: "README",
         date: changelog.day.clone(),
     };
-    stage::make(&layout, &staged, root, target)?;
-    for (package, name) in HOLDS {
-        let folder = staged.join("usr/share/licenses").join(package);
-        host::folder(&folder)?;
-        host::copy(&root.join("LICENSE"), &folder.join("LICENSE"))?;
-        let theirs = licences::third_parties(root, name, false)?;
-        host::write(&folder.join("THIRD-PARTIES"), &theirs)?;
+    stage::make(&layout, staged, builder)?;
+    stage::add_licenses(&layout, staged, builder)
+}
+
+/// Returns a command for `rpm` or `rpmbuild` that uses the macros of the builder's architecture.
+fn rpm_command(builder: &Builder, program: &str) -> Command {
+    let mut command = Command::new(program);
+    if let Some(architecture) = builder.toolchain.release_architecture() {
+        command.arg("--target").arg(format!("{}-linux", architecture.machine()));
     }
-    pack(&work, &staged, &changelog, root)?;
-    stage::collect(&work.join("packages"), "rpm", &out)
+    command
 }
 
 /// Expands an rpm macro.
-fn evaluated(text: &str) -> Result<String, String> {
-    let output = host::output(Command::new("rpm").args(["--eval", text]))?;
+fn evaluated(builder: &Builder, text: &str) -> Result<String, String> {
+    let output = host::output(rpm_command(builder, "rpm").args(["--eval", text]))?;
     Ok(output.trim().to_owned())
 }
 
-fn pack(work: &Path, staged: &Path, changelog: &Changelog, root: &Path) -> Result<(), String> {
+fn pack(
+    builder: &Builder,
+    work: &Path,
+    staged: &Path,
+    changelog: &Changelog,
+) -> Result<(), String> {
+    let root = &builder.root;
     let folder = root.join("packaging/rpm");
     let spec = host::read(&folder.join("zk-agent.spec.in"))?;
     let spec = spec.replace("@STAGED@", &staged.to_string_lossy());
@@ -71,9 +81,9 @@ fn pack(work: &Path, staged: &Path, changelog: &Changelog, root: &Path) -> Resul
     let spec = spec.replace("@CHANGELOG@", &changelog.of_a_spec()?);
     let file = work.join("zk-agent.spec");
     host::write(&file, &spec)?;
-    let mut pack = Command::new("rpmbuild");
+    let mut pack = rpm_command(builder, "rpmbuild");
     pack.arg("-bb");
-    if evaluated("%{?systemd_post:there}")?.is_empty() {
+    if evaluated(builder, "%{?systemd_post:there}")?.is_empty() {
         pack.arg("--load").arg(folder.join("macros.systemd"));
     }
     for (name, value) in [

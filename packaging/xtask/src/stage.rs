@@ -1,19 +1,21 @@
-//! Shared by `cargo xtask deb` and `rpm`: the tree of all packaged files, laid out as on a host.
+//! Shared by `cargo xtask deb`, `rpm` and `tarball`: all packaged files, laid out as on a host.
 //!
 //! Binaries and shared objects keep their debug information; the packaging splits it off.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::library::{self, DIST};
-use crate::{capi, documentation, dropin, host};
+use crate::builder::{BuildOptions, Builder, DIST, PROGRAMS};
+use crate::{capi, crates, documentation, dropin, host, library, licences};
 
 /// The paths and names that differ between distributions.
 pub struct Layout {
+    /// The prefix in the pkg-config file.
+    pub prefix: &'static str,
     /// Libraries, below `/usr`.
     pub libdir: String,
-    /// Units of systemd.
-    pub units: &'static str,
+    /// The directory of systemd units, or `None` to leave out the service and its configuration.
+    pub units: Option<&'static str>,
     /// Completions for zsh.
     pub zsh: &'static str,
     /// The package of headers.
@@ -24,21 +26,16 @@ pub struct Layout {
     pub date: String,
 }
 
-/// Parses `--out` (by default `out`) and `--version`.
-pub fn options(
-    mut arguments: impl Iterator<Item = String>,
-    mut out: PathBuf,
-) -> Result<(PathBuf, Option<String>), String> {
-    let mut version = None;
-    while let Some(word) = arguments.next() {
-        let value = arguments.next().ok_or_else(|| format!("{word} needs a value"))?;
-        match word.as_str() {
-            "--out" => out = PathBuf::from(value),
-            "--version" => version = Some(value),
-            _ => return Err(format!("unknown option {word}")),
-        }
-    }
-    Ok((out, version))
+#[derive(clap::Args)]
+pub struct PackageOptions {
+    /// The output directory. Packages that it already contains are removed
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Override the version in the changelog, for testing upgrades
+    #[arg(long)]
+    pub version: Option<String>,
+    #[command(flatten)]
+    pub build: BuildOptions,
 }
 
 /// Runs a packaging tool, which is part of `package`. Its output is shown only if it fails.
@@ -54,29 +51,45 @@ pub fn run_packer(command: &mut Command, package: &str) -> Result<(), String> {
 }
 
 /// Builds everything into `out`, which must be empty or missing.
-pub fn make(layout: &Layout, out: &Path, root: &Path, target: &Path) -> Result<(), String> {
-    let bin = library::release(root, target)?;
-    let c_library = capi::Build {
+pub fn make(layout: &Layout, out: &Path, builder: &Builder) -> Result<(), String> {
+    let root = &builder.root;
+    let bin = builder.programs()?;
+    let c_library = capi::CapiBuild {
         out: out.join("usr"),
         profile: DIST.to_owned(),
-        prefix: "/usr".to_owned(),
+        prefix: layout.prefix.to_owned(),
         libdir: layout.libdir.clone(),
         debug: true,
     };
-    capi::make(&c_library, root, target)?;
+    capi::make(&c_library, builder)?;
     let stage = Stage { layout, out, root };
-    stage.drop_in(target)?;
-    for name in ["zk-agent", "zkctl"] {
+    stage.drop_in(builder)?;
+    for name in PROGRAMS {
         stage.put(&bin.join(name), "usr/bin")?;
     }
-    stage.systemd()?;
-    stage.completions(&bin.join("zkctl"))?;
-    stage.manuals(&bin.join("zkctl"))?;
-    stage.put(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
-    for script in ["restart-after-upgrade", "check-unit-config", "clear-pending-restart"] {
-        stage.put(&root.join("packaging/lib").join(script), "usr/lib/zk-agent")?;
+    stage.completions(builder, &bin.join("zkctl"))?;
+    stage.manuals(builder, &bin.join("zkctl"))?;
+    if let Some(units) = layout.units {
+        stage.systemd(units)?;
+        stage.put(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
+        for script in ["restart-after-upgrade", "check-unit-config", "clear-pending-restart"] {
+            stage.put(&root.join("packaging/lib").join(script), "usr/lib/zk-agent")?;
+        }
     }
     stage.documents()
+}
+
+/// Adds the license texts of each package in `usr/share/licenses`.
+pub fn add_licenses(layout: &Layout, out: &Path, builder: &Builder) -> Result<(), String> {
+    let stage = Stage { layout, out, root: &builder.root };
+    let linked = crates::linked([builder])?;
+    for (package, name) in crates::by_package(layout.development) {
+        let directory = format!("usr/share/licenses/{package}");
+        stage.put(&builder.root.join("LICENSE"), &directory)?;
+        let notice = licences::third_parties(&linked, name, false)?;
+        stage.write(&notice, &format!("{directory}/THIRD-PARTIES"))?;
+    }
+    Ok(())
 }
 
 /// The version of the data directory format, which the package scripts check before a downgrade.
@@ -109,9 +122,10 @@ impl Stage<'_> {
         host::write(&file, contents)
     }
 
-    fn drop_in(&self, target: &Path) -> Result<(), String> {
-        let linked = target.join("xtask/packaged-dropin");
-        dropin::make(&linked, DIST, true, self.root, target)?;
+    fn drop_in(&self, builder: &Builder) -> Result<(), String> {
+        let work = host::WorkDir::new(&builder.target, "packaged-dropin")?;
+        let linked = work.path();
+        dropin::make(linked, DIST, true, builder)?;
         let folder = format!("usr/{}/zkclient-compat", self.layout.libdir);
         for name in ["libzookeeper_mt.so.2", "libzookeeper_st.so.2"] {
             let file = format!("{name}.0.0");
@@ -121,7 +135,7 @@ impl Stage<'_> {
         Ok(())
     }
 
-    fn systemd(&self) -> Result<(), String> {
+    fn systemd(&self, unit_directory: &str) -> Result<(), String> {
         let units = ["service", "socket", "target", "slice", "timer"];
         for file in files(&self.root.join("systemd"))? {
             let extension = file.extension().unwrap_or_default().to_string_lossy().into_owned();
@@ -138,14 +152,14 @@ impl Stage<'_> {
                     host::folder(&folder)?;
                     host::copy(&file, &folder.join("zk-agent-generator"))?;
                 }
-                kind if units.contains(&kind) => self.put(&file, self.layout.units)?,
+                kind if units.contains(&kind) => self.put(&file, unit_directory)?,
                 _ => {}
             }
         }
         Ok(())
     }
 
-    fn completions(&self, zkctl: &Path) -> Result<(), String> {
+    fn completions(&self, builder: &Builder, zkctl: &Path) -> Result<(), String> {
         for (shell, folder, source, name) in [
             ("bash", "usr/share/bash-completion/completions", "zk-agent.bash", "NAME"),
             ("zsh", self.layout.zsh, "_zk-agent", "_NAME"),
@@ -153,7 +167,7 @@ impl Stage<'_> {
         ] {
             let of_agent = host::read(&self.root.join("packaging/completions").join(source))?;
             let of_zkctl =
-                host::output(Command::new(zkctl).env_clear().args(["completions", shell]))?;
+                host::output(builder.toolchain.runner(zkctl)?.args(["completions", shell]))?;
             for (program, text) in [("zk-agent", of_agent), ("zkctl", of_zkctl)] {
                 self.write(&text, &format!("{folder}/{}", name.replace("NAME", program)))?;
             }
@@ -161,10 +175,10 @@ impl Stage<'_> {
         Ok(())
     }
 
-    fn manuals(&self, zkctl: &Path) -> Result<(), String> {
+    fn manuals(&self, builder: &Builder, zkctl: &Path) -> Result<(), String> {
         let source = |name: &str| host::read(&self.root.join("packaging/man").join(name));
         for (file, text) in [
-            ("man1/zkctl.1", host::output(Command::new(zkctl).env_clear().arg("man"))?),
+            ("man1/zkctl.1", host::output(builder.toolchain.runner(zkctl)?.arg("man"))?),
             ("man3/libzkclient.3", source("libzkclient.3")?),
             ("man5/zk-agent.cfg.5", source("zk-agent.cfg.5.in")?),
             ("man8/zk-agent.8", source("zk-agent.8")?),

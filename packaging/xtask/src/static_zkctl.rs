@@ -3,13 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::changelog::Changelog;
-use crate::library::WorkDir;
-use crate::tools::Tool;
-use crate::{host, licences, stage};
-
-/// The programs that [`pack`] needs.
-pub const TOOLS: &[Tool] = &[("strip", "binutils"), ("tar", "tar"), ("gzip", "gzip")];
+use crate::builder::Builder;
+use crate::host::WorkDir;
+use crate::{crates, host, licences, stage, tarball};
 
 /// The text of the C library's licence, where Debian has it.
 const LGPL: &str = "/usr/share/common-licenses/LGPL-2.1";
@@ -27,7 +23,8 @@ pub fn glibc() -> Result<String, String> {
 }
 
 /// Packs the program and its licences into the folder `out`.
-pub fn pack(binaries: &Path, out: &Path, root: &Path, target: &Path) -> Result<(), String> {
+pub fn pack(binaries: &Path, out: &Path, builder: &Builder) -> Result<(), String> {
+    let Builder { root, target, .. } = builder;
     let version = env!("CARGO_PKG_VERSION");
     let name = format!("zkctl-{version}-{}-linux-static", std::env::consts::ARCH);
     let work = WorkDir::new(target, "static")?;
@@ -41,13 +38,9 @@ pub fn pack(binaries: &Path, out: &Path, root: &Path, target: &Path) -> Result<(
     host::write(&folder.join("README"), &readme)?;
     host::copy(&root.join("LICENSE"), &folder.join("LICENSE"))?;
     host::copy(Path::new(LGPL), &folder.join("LGPL-2.1"))?;
-    host::write(&folder.join("THIRD-PARTIES"), &licences::third_parties(root, "zkctl", false)?)?;
-    let mut tar = Command::new("tar");
-    tar.args(["--create", "--gzip", "--sort=name", "--mode=u=rwX,go=rX"]);
-    tar.args(["--owner=0", "--group=0", "--numeric-owner"]);
-    tar.arg(format!("--mtime=@{}", Changelog::load(root, None)?.seconds));
-    tar.arg("--file").arg(out.join(format!("{name}.tar.gz")));
-    host::run(tar.arg("--directory").arg(work.path()).arg(&name))
+    let notice = licences::third_parties(&crates::linked([builder])?, "zkctl", false)?;
+    host::write(&folder.join("THIRD-PARTIES"), &notice)?;
+    tarball::compress(work.path(), &name, out, root).map(drop)
 }
 
 /// The static program that was linked from the same objects as `binaries/zkctl`. cargo keeps the

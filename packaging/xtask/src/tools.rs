@@ -18,6 +18,10 @@ pub const DEB: &[Tool] =
 pub const RPM: &[Tool] =
     &[("rpmbuild", "rpm"), ("debugedit", "debugedit"), ("eu-strip", "elfutils")];
 
+/// For packaging arm64 files on x86-64. zkctl has to run, because it generates its own manual page.
+pub const ARM64: &[Tool] =
+    &[("qemu-aarch64", "qemu-user"), ("aarch64-linux-gnu-strip", "binutils-aarch64-linux-gnu")];
+
 /// The file that runs when a program is called by its name.
 pub fn find(program: &str) -> Option<PathBuf> {
     let folders = std::env::var_os("PATH")?;

@@ -1,0 +1,303 @@
+//! The file system and the runtime configuration of a container image for one architecture.
+//!
+//! The minimal image holds the packaged programs, the C library files that they load, and the
+//! directories that they write to. It has no shell. The C library comes from Debian 12 with
+//! `--arch`, and from this machine otherwise. The same inputs give the same bytes.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::architecture::Architecture;
+use crate::builder::{Builder, PROGRAMS};
+use crate::debian::DebianPackages;
+use crate::elf::{self, LinkRequirements};
+use crate::host::WorkDir;
+use crate::{busybox, host};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The server's uid and gid. They match the official ZooKeeper image, so that its volumes work.
+const USER: u32 = 1000;
+
+/// The size limits. A larger image fails the build.
+const MINIMAL_BYTES_MAX: u64 = 20_200_000;
+const BUSYBOX_BYTES_MAX: u64 = MINIMAL_BYTES_MAX + 5_000_000;
+
+const SECOND_NS: u64 = 1_000_000_000;
+
+/// The files besides programs and libraries.
+const FILES: &[(&str, &str)] = &[
+    ("etc/passwd", "root:x:0:0::/:/sbin/nologin\nzookeeper:x:1000:1000::/data:/sbin/nologin\n"),
+    ("etc/group", "root:x:0:\nzookeeper:x:1000:\n"),
+    ("etc/nsswitch.conf", "hosts: files dns\n"),
+];
+
+/// The directories that belong to the server's user and group.
+const SERVER_DIRECTORIES: &[&str] = &["conf", "data", "datalog"];
+
+/// The volume locations of Bitnami's and Confluent's images. Group 0 can write to them too, because
+/// Compose files for these images often select another uid.
+const GROUP_WRITABLE_DIRECTORIES: &[&str] = &[
+    "bitnami",
+    "bitnami/zookeeper",
+    "bitnami/zookeeper/data",
+    "var/lib/zookeeper",
+    "var/lib/zookeeper/data",
+    "var/lib/zookeeper/log",
+];
+
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+pub enum ImageVariant {
+    /// Only zk-agent, zkctl and the C library
+    Minimal,
+    /// Also a shell and ZooKeeper's scripts, for existing deployments
+    Busybox,
+}
+
+impl ImageVariant {
+    /// The suffix of the tag and of the file name.
+    pub fn suffix(self) -> &'static str {
+        match self {
+            ImageVariant::Minimal => "",
+            ImageVariant::Busybox => "-busybox",
+        }
+    }
+
+    pub fn default_name(self) -> String {
+        format!("zk-agent:{VERSION}{}", self.suffix())
+    }
+
+    fn bytes_max(self) -> u64 {
+        match self {
+            ImageVariant::Minimal => MINIMAL_BYTES_MAX,
+            ImageVariant::Busybox => BUSYBOX_BYTES_MAX,
+        }
+    }
+}
+
+/// An image with a single layer, which is deleted on drop.
+pub struct ContainerImage {
+    pub architecture: &'static str,
+    /// The settings for the container engine, such as the entry point.
+    pub config: Value,
+    work: WorkDir,
+}
+
+impl ContainerImage {
+    /// Builds the image, from the programs in `binaries` if that is given.
+    pub fn build(
+        builder: &Builder,
+        variant: ImageVariant,
+        binaries: Option<&Path>,
+        commit: &SourceCommit,
+    ) -> Result<ContainerImage, String> {
+        let Builder { root, target, toolchain, .. } = builder;
+        let binaries = binaries.map_or_else(|| builder.programs(), host::absolute)?;
+        let architecture =
+            toolchain.architecture().map_or(toolchain.machine(), Architecture::debian_name);
+        let work = WorkDir::new(target, &format!("image-{architecture}{}", variant.suffix()))?;
+        let tree = work.path().join("root");
+        let mut image = ContainerImage { architecture, config: runtime_config(commit), work };
+        lay_out(&tree, &binaries, builder)?;
+        if variant == ImageVariant::Busybox {
+            let packages = DebianPackages::new(toolchain.architecture()?, target);
+            busybox::add_to_image(&tree, root, &packages)?;
+            busybox::adjust_config(&mut image.config);
+        }
+        match toolchain.release_architecture() {
+            Some(architecture) => {
+                add_debian_libraries(&tree, &DebianPackages::new(architecture, target))?
+            }
+            None => add_host_libraries(&tree)?,
+        }
+        pack_layer(&tree, &image.layer(), commit)?;
+        let bytes = host::size_bytes(&image.layer())?;
+        let bytes_max = variant.bytes_max();
+        if bytes > bytes_max {
+            return Err(format!(
+                "the {architecture} image has {bytes} bytes, more than {bytes_max}"
+            ));
+        }
+        Ok(image)
+    }
+
+    /// The path of the uncompressed layer.
+    pub fn layer(&self) -> PathBuf {
+        self.work.path().join("layer.tar")
+    }
+}
+
+/// The commit whose time and revision are written into an image.
+pub struct SourceCommit {
+    seconds: String,
+    /// The time in RFC 3339 format.
+    pub created: String,
+    revision: String,
+}
+
+impl SourceCommit {
+    pub fn of(root: &Path) -> Result<SourceCommit, String> {
+        let git = |words: &[&str]| {
+            let text = host::output(Command::new("git").args(words).current_dir(root))?;
+            Ok::<String, String>(text.trim().to_owned())
+        };
+        let seconds = match std::env::var("SOURCE_DATE_EPOCH") {
+            Ok(seconds) => seconds,
+            Err(_) => git(&["log", "-1", "--format=%ct"])?,
+        };
+        let date = format!("@{seconds}");
+        let created = host::output(Command::new("date").args([
+            "--utc",
+            "--date",
+            &date,
+            "+%Y-%m-%dT%H:%M:%SZ",
+        ]))?;
+        let revision = git(&["rev-parse", "HEAD"])?;
+        Ok(SourceCommit { seconds, created: created.trim().to_owned(), revision })
+    }
+
+    /// Returns a command that appends the entries given as further arguments to an archive. They
+    /// are sorted, have the time of the commit, and belong to `uid` and `gid`.
+    pub fn tar(&self, directory: &Path, archive: &Path, uid: u32, gid: u32) -> Command {
+        let mut tar = Command::new("tar");
+        tar.args(["--append", "--format=ustar", "--sort=name", "--numeric-owner"]);
+        tar.arg(format!("--mtime=@{}", self.seconds));
+        tar.args([format!("--owner={uid}"), format!("--group={gid}")]);
+        tar.arg("--file").arg(archive).arg("--directory").arg(directory);
+        tar
+    }
+}
+
+fn runtime_config(commit: &SourceCommit) -> Value {
+    json!({
+        "User": format!("{USER}:{USER}"),
+        "Env": ["PATH=/usr/bin"],
+        "WorkingDir": "/data",
+        "Entrypoint": ["/usr/bin/zk-agent", "container"],
+        "StopSignal": "SIGTERM",
+        "ExposedPorts": {"2181/tcp": {}, "2888/tcp": {}, "3888/tcp": {}},
+        "Volumes": {"/data": {}, "/datalog": {}},
+        "Healthcheck": {
+            "Test": ["CMD", "/usr/bin/zk-agent", "container", "health"],
+            "Interval": 10 * SECOND_NS,
+            "Timeout": 5 * SECOND_NS,
+            "StartPeriod": 30 * SECOND_NS,
+            "Retries": 3,
+        },
+        "Labels": {
+            "org.opencontainers.image.title": "zk-agent",
+            "org.opencontainers.image.description": "ZooKeeper-compatible coordination server",
+            "org.opencontainers.image.licenses": "Apache-2.0",
+            "org.opencontainers.image.version": VERSION,
+            "org.opencontainers.image.revision": commit.revision,
+            "org.opencontainers.image.created": commit.created,
+        },
+    })
+}
+
+/// Creates the tree of the minimal image, without its libraries.
+fn lay_out(tree: &Path, binaries: &Path, builder: &Builder) -> Result<(), String> {
+    for name in [&["etc", "usr/bin"], SERVER_DIRECTORIES, GROUP_WRITABLE_DIRECTORIES].concat() {
+        host::folder(&tree.join(name))?;
+    }
+    for name in PROGRAMS {
+        let program = binaries.join(name);
+        builder.toolchain.check_output(&program)?;
+        builder.toolchain.strip(&install(&program, tree, &format!("usr/bin/{name}"))?)?;
+    }
+    host::alias(&tree.join("usr/bin"), "zkctl", "zkCli.sh")?;
+    FILES.iter().try_for_each(|(name, text)| host::write(&tree.join(name), text))
+}
+
+/// Copies a program or library to a path inside the tree, and returns the copy.
+fn install(file: &Path, tree: &Path, path: &str) -> Result<PathBuf, String> {
+    let copy = tree.join(path.trim_start_matches('/'));
+    host::folder(copy.parent().unwrap_or(tree))?;
+    host::copy(file, &copy)?;
+    host::set_mode(&copy, 0o755)?;
+    Ok(copy)
+}
+
+/// Adds the loader and the libraries that the files in the tree use on this machine.
+fn add_host_libraries(tree: &Path) -> Result<(), String> {
+    for file in elf::files_below(tree)? {
+        if LinkRequirements::read(&file)?.libraries.is_empty() {
+            continue;
+        }
+        let report = host::output(Command::new("ldd").arg(&file))?;
+        let libraries = report
+            .lines()
+            .filter_map(|line| line.split_whitespace().find(|word| word.starts_with('/')));
+        for path in libraries {
+            if !has_library(tree, path)? {
+                install(Path::new(path), tree, path)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Adds the parts of Debian's `libc6` that the files in the tree need, and its license notice.
+fn add_debian_libraries(tree: &Path, packages: &DebianPackages) -> Result<(), String> {
+    let package = packages.unpack("libc6")?;
+    let directory = format!("lib/{}", packages.architecture.multiarch());
+    let mut pending = Vec::new();
+    for file in elf::files_below(tree)? {
+        let requirements = LinkRequirements::read(&file)?;
+        pending.extend(requirements.libraries);
+        // In the package, the loader's standard path is only a symbolic link.
+        if let Some(path) = requirements.interpreter {
+            install(&package.join(&directory).join(file_name(&path)), tree, &path)?;
+        }
+    }
+    while let Some(name) = pending.pop() {
+        if !has_library(tree, &name)? {
+            let path = format!("{directory}/{name}");
+            let library = install(&package.join(&path), tree, &path)?;
+            pending.extend(LinkRequirements::read(&library)?.libraries);
+        }
+    }
+    let notice = Path::new("usr/share/doc/libc6");
+    host::folder(&tree.join(notice))?;
+    host::copy(&package.join(notice).join("copyright"), &tree.join(notice).join("copyright"))
+}
+
+fn has_library(tree: &Path, path: &str) -> Result<bool, String> {
+    Ok(host::entries_below(tree)?.iter().any(|entry| entry.ends_with(file_name(path))))
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Packs the tree with fixed owners, and with modes that do not depend on the umask.
+fn pack_layer(tree: &Path, layer: &Path, commit: &SourceCommit) -> Result<(), String> {
+    let writable = [SERVER_DIRECTORIES, GROUP_WRITABLE_DIRECTORIES].concat();
+    let mut tar = commit.tar(tree, layer, 0, 0);
+    tar.arg("--no-recursion");
+    for path in host::entries_below(tree)? {
+        normalize_mode(&path)?;
+        let name = path.strip_prefix(tree).expect("the entry is below the tree");
+        if !writable.iter().any(|directory| name.starts_with(directory)) {
+            tar.arg(name);
+        }
+    }
+    host::run(&mut tar)?;
+    host::run(commit.tar(tree, layer, USER, USER).args(SERVER_DIRECTORIES))?;
+    let mut tar = commit.tar(tree, layer, USER, 0);
+    host::run(tar.args(["--no-recursion", "--mode=775"]).args(GROUP_WRITABLE_DIRECTORIES))
+}
+
+/// Sets the mode to 755 or 644. Sticky directories such as `/tmp` keep their mode.
+fn normalize_mode(path: &Path) -> Result<(), String> {
+    let metadata =
+        path.symlink_metadata().map_err(|error| format!("{}: {error}", path.display()))?;
+    let mode = metadata.permissions().mode();
+    if metadata.is_symlink() || mode & 0o1000 != 0 {
+        return Ok(());
+    }
+    host::set_mode(path, if mode & 0o100 == 0 { 0o644 } else { 0o755 })
+}
