@@ -72,8 +72,10 @@ pub fn make(layout: &Layout, out: &Path, builder: &Builder) -> Result<(), String
     if let Some(units) = layout.units {
         stage.systemd(units)?;
         stage.put(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
-        for script in ["restart-after-upgrade", "check-unit-config", "clear-pending-restart"] {
-            stage.put(&root.join("packaging/lib").join(script), "usr/lib/zk-agent")?;
+        let needrestart = host::read(&root.join("packaging/config/needrestart.conf"))?;
+        stage.write(&needrestart, "etc/needrestart/conf.d/zk-agent.conf")?;
+        for script in files(&root.join("packaging/lib"))? {
+            stage.put(&script, "usr/lib/zk-agent")?;
         }
     }
     stage.documents()
