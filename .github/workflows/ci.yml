@@ -21,7 +21,7 @@ jobs:
       matrix:
         stages: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' ||
-          '["full rust", "full faults", "full clients", "full packages", "full manual", "full deploy",
+          '["full rust", "full faults", "full clients", "full packages", "full manual", "full deploy", "full containers",
           "full comparison", "oldest-rust", "advisories", "reproduce"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
