@@ -30,21 +30,21 @@ pub struct Wish {
 
 /// A CA in a folder.
 pub struct Authority {
-    folder: PathBuf,
+    dir: PathBuf,
     name: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
 impl Authority {
     /// Makes a CA, and writes its certificate into the folder as `NAME.pem`.
-    pub fn new(folder: &Path, name: &str) -> Authority {
+    pub fn new(dir: &Path, name: &str) -> Authority {
         let mut params = params(name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = key();
         let certificate = params.self_signed(&key).expect("a certificate of a CA");
         let authority = Authority {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             name: name.to_owned(),
             issuer: Issuer::new(params, key),
         };
@@ -54,7 +54,7 @@ impl Authority {
 
     /// The file with the CA's certificate.
     pub fn path(&self) -> PathBuf {
-        self.folder.join(format!("{}.pem", self.name))
+        self.dir.join(format!("{}.pem", self.name))
     }
 
     /// A server's certificate for this host by name and address, with its key, as `NAME.pem`.
@@ -69,31 +69,32 @@ impl Authority {
     }
 
     /// A certificate as wished for, with its key, as `NAME.pem`.
-    pub fn issue(&self, wish: Wish) -> PathBuf {
-        let mut params = params(&wish.name);
-        let alternative = |host: &String| match host.parse::<IpAddr>() {
+    pub fn issue(&self, spec: Wish) -> PathBuf {
+        let mut params = params(&spec.name);
+        let subject_alt_name = |host: &String| match host.parse::<IpAddr>() {
             Ok(address) => SanType::IpAddress(address),
             Err(_) if host.contains("://") => {
                 SanType::URI(host.as_str().try_into().expect("an address in ASCII"))
             }
             Err(_) => SanType::DnsName(host.as_str().try_into().expect("a name in ASCII")),
         };
-        params.subject_alt_names = wish.hosts.iter().map(alternative).collect();
-        if wish.usage.0 {
+        params.subject_alt_names = spec.hosts.iter().map(subject_alt_name).collect();
+        if spec.usage.0 {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
-        if wish.usage.1 {
+        if spec.usage.1 {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         }
-        if let Some(days) = wish.days {
+        if let Some(days) = spec.days {
             params.not_after = (SystemTime::now() + days * DAY + DAY / 2).into();
         }
-        if wish.expired {
+        if spec.expired {
             params.not_after = (SystemTime::now() - DAY).into();
         }
+
         let key = key();
         let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
-        let path = self.folder.join(format!("{}.pem", wish.name));
+        let path = self.dir.join(format!("{}.pem", spec.name));
         let text = certificate.pem() + &key.serialize_pem();
         std::fs::write(&path, text).expect("a test can write its files");
         path
@@ -104,10 +105,11 @@ impl Authority {
         let bytes = std::fs::read(certificate).expect("it was issued");
         let identity = store::identity(&bytes, "").expect("a certificate with its key").value;
         let serial = certificate::read(&identity.chain[0]).expect("a certificate").serial;
-        let digits = (0..serial.len()).step_by(2).map(|at| &serial[at..at + 2]);
+        let digits = (0..serial.len()).step_by(2).map(|offset| &serial[offset..offset + 2]);
         let serial: Vec<u8> =
             digits.map(|pair| u8::from_str_radix(pair, 16).expect("hex")).collect();
-        let list = CertificateRevocationListParams {
+
+        let crl = CertificateRevocationListParams {
             this_update: (SystemTime::now() - DAY).into(),
             next_update: (SystemTime::now() + DAY).into(),
             crl_number: SerialNumber::from(1),
@@ -120,9 +122,10 @@ impl Authority {
             }],
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let list = list.signed_by(&self.issuer).expect("a list");
-        let path = self.folder.join("revoked.pem");
-        std::fs::write(&path, list.pem().expect("text")).expect("a test can write its files");
+        let crl = crl.signed_by(&self.issuer).expect("a list");
+
+        let path = self.dir.join("revoked.pem");
+        std::fs::write(&path, crl.pem().expect("text")).expect("a test can write its files");
         path
     }
 }

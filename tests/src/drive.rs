@@ -88,10 +88,10 @@ impl Driver {
     }
 
     /// What was recovered, and the log that it came from.
-    pub fn on(config: Config, now: Now, from: Recovered, log: Vec<(Zxid, Vec<u8>)>) -> Driver {
-        let durable = from.tree.last_zxid();
+    pub fn on(config: Config, now: Now, recovered: Recovered, log: Vec<(Zxid, Vec<u8>)>) -> Driver {
+        let durable = recovered.tree.last_zxid();
         Driver {
-            replica: Replica::new(config.clone(), from, now),
+            replica: Replica::new(config.clone(), recovered, now),
             config,
             now,
             log,
@@ -116,6 +116,7 @@ impl Driver {
             self.now.mono_ms += mono_ms;
             self.now.wall_ms += wall_ms;
         }
+
         self.effects.clear();
         let event = match stimulus {
             Stimulus::Opened(conn) => {
@@ -145,11 +146,12 @@ impl Driver {
             Stimulus::SnapshotTaken(zxid) => Event::SnapshotTaken { zxid: *zxid },
             Stimulus::SnapshotFailed => Event::SnapshotFailed,
         };
+
         self.replica.step(self.now, event, &mut self.effects);
-        self.book();
+        self.apply_effects();
     }
 
-    fn book(&mut self) {
+    fn apply_effects(&mut self) {
         let bytes = &self.effects.bytes;
         for effect in &self.effects.list {
             match effect {
@@ -162,9 +164,15 @@ impl Driver {
                     }
                     assert!(rest.is_empty(), "what is sent is whole frames");
                 }
-                Effect::Close { conn } => drop(self.closing.insert(conn.0)),
-                Effect::Pause { conn } => drop(self.paused.insert(conn.0)),
-                Effect::Resume { conn } => drop(self.paused.remove(&conn.0)),
+                Effect::Close { conn } => {
+                    self.closing.insert(conn.0);
+                }
+                Effect::Pause { conn } => {
+                    self.paused.insert(conn.0);
+                }
+                Effect::Resume { conn } => {
+                    self.paused.remove(&conn.0);
+                }
                 Effect::SnapshotBegin { zxid, .. } => {
                     let pieces = Vec::new();
                     self.snapshot = Some(Snapshot { zxid: *zxid, pieces, complete: false });
@@ -220,15 +228,15 @@ pub fn load(
     log: &[(Zxid, Vec<u8>)],
 ) -> Result<Recovered, String> {
     let mut loader = Loader::new(config);
-    let mut above = Zxid::ZERO;
+    let mut snapshot_zxid = Zxid::ZERO;
     if let Some(snapshot) = snapshot {
         for piece in &snapshot.pieces {
             loader.piece(piece)?;
         }
         loader.snapshot_end(snapshot.zxid)?;
-        above = snapshot.zxid;
+        snapshot_zxid = snapshot.zxid;
     }
-    for (zxid, txn) in log.iter().filter(|(zxid, _)| *zxid > above) {
+    for (zxid, txn) in log.iter().filter(|(zxid, _)| *zxid > snapshot_zxid) {
         loader.txn(*zxid, txn)?;
     }
     Ok(loader.finish())
@@ -285,8 +293,10 @@ impl Portrait {
             znodes.insert(path.to_owned(), info);
         });
         assert_eq!(znodes.len(), tree.len(), "every znode hangs on the root");
+
         let owned = tree.owners();
-        let owned = owned.map(|(session, list)| (session, list.map(|n| tree.path(n)).collect()));
+        let owned =
+            owned.map(|(session, nodes)| (session, nodes.map(|node| tree.path(node)).collect()));
         Portrait {
             znodes,
             sessions,
@@ -310,12 +320,12 @@ impl Portrait {
     }
 
     /// Panics with the first things that differ; a whole database is too much to read.
-    pub fn assert_same(&self, other: &Portrait, where_: &str) {
+    pub fn assert_same(&self, other: &Portrait, context: &str) {
         for path in self.znodes.keys().chain(other.znodes.keys()) {
-            let (a, b) = (self.znodes.get(path), other.znodes.get(path));
-            assert_eq!(a, b, "{where_}: {path:?}");
+            assert_eq!(self.znodes.get(path), other.znodes.get(path), "{context}: {path:?}");
         }
-        let bare = |portrait: &Portrait| Portrait { znodes: BTreeMap::new(), ..portrait.clone() };
-        assert_eq!(bare(self), bare(other), "{where_}");
+        let without_znodes =
+            |state: &Portrait| Portrait { znodes: BTreeMap::new(), ..state.clone() };
+        assert_eq!(without_znodes(self), without_znodes(other), "{context}");
     }
 }

@@ -28,8 +28,9 @@ use crate::{four_letter, record, wait};
 /// Apache's servers while they catch up or read their own files, because their snapshots are fuzzy;
 /// and from ours for a database on disk that came from one of those.
 fn is_mismatch(line: &str) -> bool {
-    let apache = line.contains("Digests are not matching") && line.contains("[CommitProcessor");
-    apache || line.contains("ensemble: digest_mismatch")
+    let from_zookeeper =
+        line.contains("Digests are not matching") && line.contains("[CommitProcessor");
+    from_zookeeper || line.contains("ensemble: digest_mismatch")
 }
 
 /// Servers of one ensemble, the first with id 1.
@@ -39,7 +40,7 @@ pub struct Ensemble {
     pub servers: Vec<Server>,
     /// Their places in the list of servers.
     pub members: Vec<Member>,
-    witness: Witness,
+    log_archive: Witness,
 }
 
 impl Ensemble {
@@ -51,81 +52,82 @@ impl Ensemble {
     /// Starts the members, each with the options that `with` adds for its index, and waits for nothing.
     pub fn start_with(
         members: &[Member],
-        mut with: impl FnMut(usize, Options) -> Options,
+        mut configure: impl FnMut(usize, Options) -> Options,
     ) -> Ensemble {
-        let spawn = |at: usize| members[at].spawn(members, |options| with(at, options));
+        let spawn =
+            |index: usize| members[index].spawn(members, |options| configure(index, options));
         let servers = (0..members.len()).map(spawn).collect();
-        Ensemble { servers, members: members.to_vec(), witness: Witness::default() }
+        Ensemble { servers, members: members.to_vec(), log_archive: Witness::default() }
     }
 
     /// What a server has printed since it had printed `from` bytes.
-    pub fn printed(&self, at: usize, from: usize) -> String {
-        self.servers[at].output().get(from..).unwrap_or_default().to_owned()
+    pub fn printed(&self, index: usize, offset: usize) -> String {
+        self.servers[index].output().get(offset..).unwrap_or_default().to_owned()
     }
 
     /// Where a server keeps its data.
-    pub fn data_dir(&self, at: usize) -> PathBuf {
-        self.servers[at].home().join("data")
+    pub fn data_dir(&self, index: usize) -> PathBuf {
+        self.servers[index].home().join("data")
     }
 
     /// Restarts a killed server, without waiting. Its log is saved for the final check, because a
     /// received database may replace it.
-    pub fn respawn(&mut self, at: usize) {
-        self.servers[at].kill();
-        self.keep(at);
-        self.servers[at].respawn();
+    pub fn respawn(&mut self, index: usize) {
+        self.servers[index].kill();
+        self.save_log(index);
+        self.servers[index].respawn();
     }
 
     /// Restarts a server as a service manager does: it ends in order, and starts with its settings as they
     /// are on the disk now. Waits for nothing.
-    pub fn restart_as_left(&mut self, at: usize) {
-        self.servers[at].terminate();
-        self.keep(at);
-        self.servers[at].respawn_as_left();
+    pub fn restart_as_left(&mut self, index: usize) {
+        self.servers[index].terminate();
+        self.save_log(index);
+        self.servers[index].respawn_as_left();
     }
 
-    fn keep(&mut self, at: usize) {
-        self.witness.take(&Left::of(&self.data_dir(at)));
+    fn save_log(&mut self, index: usize) {
+        self.log_archive.take(&Left::of(&self.data_dir(index)));
     }
 
     /// Records that no later txn of this txn's epoch was committed.
     pub fn set_end(&mut self, zxid: i64) {
-        self.witness.set_end(zxid);
+        self.log_archive.set_end(zxid);
     }
 
     /// Deletes all data of a stopped server except its id.
-    pub fn wipe(&mut self, at: usize) {
-        assert!(!self.servers[at].runs(), "the disk of a running server is wiped");
-        self.keep(at);
+    pub fn wipe(&mut self, index: usize) {
+        assert!(!self.servers[index].runs(), "the disk of a running server is wiped");
+        self.save_log(index);
         for name in ["zk-agent", "version-2"] {
-            let _ = std::fs::remove_dir_all(self.data_dir(at).join(name));
+            let _ = std::fs::remove_dir_all(self.data_dir(index).join(name));
         }
     }
 
     /// Where the clients of a server connect.
-    pub fn address(&self, at: usize) -> SocketAddr {
-        self.servers[at].address()
+    pub fn address(&self, index: usize) -> SocketAddr {
+        self.servers[index].address()
     }
 
     /// The mode of a server; `None` when it doesn't serve.
-    pub fn mode(&self, at: usize) -> Option<String> {
-        four_letter::mode(self.address(at))
+    pub fn mode(&self, index: usize) -> Option<String> {
+        four_letter::mode(self.address(index))
     }
 
     /// The epoch of a server that serves. Each election begins a new one.
-    pub fn epoch(&self, at: usize) -> i64 {
-        let mut conn = Conn::open(self.address(at));
+    pub fn epoch(&self, index: usize) -> i64 {
+        let mut conn = Conn::open(self.address(index));
         conn.call(Op::CLOSE_SESSION, &[]).header.zxid.0 >> 32
     }
 
     /// Creates a znode through whichever of these takes it first; returns how long that took.
-    pub fn first_write(&self, through: &[usize], path: &str) -> Duration {
-        let begun = Instant::now();
+    pub fn first_write(&self, indexes: &[usize], path: &str) -> Duration {
+        let started = Instant::now();
         wait::until("a write", || {
-            let tried = through.iter().map(|at| try_create(self.address(*at), path, b""));
-            tried.flatten().any(|code| code == Code::OK || code == Code::NODE_EXISTS)
+            let codes = indexes.iter().map(|index| try_create(self.address(*index), path, b""));
+            codes.flatten().any(|code| code == Code::OK || code == Code::NODE_EXISTS)
         });
-        begun.elapsed()
+        started.elapsed()
     }
 
     /// What all servers have printed.
@@ -135,13 +137,17 @@ impl Ensemble {
 
     /// The one that leads, if there is one.
     pub fn leader(&self) -> Option<usize> {
-        (0..self.servers.len()).find(|at| self.mode(*at).as_deref() == Some("leader"))
+        (0..self.servers.len()).find(|index| self.mode(*index).as_deref() == Some("leader"))
     }
 
     /// Waits until this holds.
     #[track_caller]
-    pub fn wait_until(&mut self, what: &str, mut done: impl FnMut(&mut Ensemble) -> bool) {
-        wait::until(what, || done(self));
+    pub fn wait_until(
+        &mut self,
+        description: &str,
+        mut condition: impl FnMut(&mut Ensemble) -> bool,
+    ) {
+        wait::until(description, || condition(self));
     }
 
     /// No server has printed that its tree is not its leader's.
@@ -161,11 +167,13 @@ impl Ensemble {
     /// When the logs contradict each other or the clients, or a server has found that its tree is
     /// not its leader's.
     pub fn verify(mut self, entries: Vec<Entry>, promises: &Promises) -> Summary {
-        self.servers.iter_mut().for_each(Server::kill);
+        for server in &mut self.servers {
+            server.kill();
+        }
         self.assert_no_mismatch();
-        let now: Vec<Left> =
-            (0..self.servers.len()).map(|at| Left::of(&self.data_dir(at))).collect();
-        load::verify(entries, &self.witness.finish(&now), promises)
+        let final_logs: Vec<Left> =
+            (0..self.servers.len()).map(|index| Left::of(&self.data_dir(index))).collect();
+        load::verify(entries, &self.log_archive.finish(&final_logs), promises)
     }
 
     /// Waits until `count` servers serve, one of them as leader; returns the leader.
@@ -173,7 +181,7 @@ impl Ensemble {
         let mut leader = None;
         let serving = |ensemble: &mut Ensemble| {
             let all = 0..ensemble.servers.len();
-            let serving = all.filter(|at| ensemble.mode(*at).is_some()).count();
+            let serving = all.filter(|index| ensemble.mode(*index).is_some()).count();
             leader = if serving >= count { ensemble.leader() } else { None };
             leader.is_some()
         };

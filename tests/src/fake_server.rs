@@ -17,17 +17,18 @@ pub fn hostile(seed: u64) -> SocketAddr {
         for stream in listener.incoming() {
             let Ok(stream) = stream else { return };
             let seed = rng.next_u64();
-            std::thread::spawn(move || insult(stream, seed));
+            std::thread::spawn(move || send_garbage(stream, seed));
         }
     });
     address
 }
 
-fn insult(mut stream: TcpStream, seed: u64) {
+fn send_garbage(mut stream: TcpStream, seed: u64) {
     let mut rng = Rng::new(seed);
-    let mut heard = [0u8; 4096];
+    let mut request = [0u8; 4096];
     let _ = stream.set_read_timeout(Some(Duration::from_millis(100)));
-    let _ = stream.read(&mut heard);
+    let _ = stream.read(&mut request);
+
     let mut bytes = Vec::new();
     if rng.below(4) > 0 {
         // A valid handshake, so that the client parses the bytes after it.
@@ -36,6 +37,7 @@ fn insult(mut stream: TcpStream, seed: u64) {
         bytes.extend_from_slice(&16u32.to_be_bytes());
         bytes.extend_from_slice(&[1; 17]);
     }
+
     for _ in 0..rng.below(40) {
         match rng.below(4) {
             0 => bytes.extend((0..rng.below(64)).map(|_| rng.next_u64() as u8)),
@@ -50,8 +52,9 @@ fn insult(mut stream: TcpStream, seed: u64) {
             }
         }
     }
-    for piece in bytes.chunks(1 + rng.below(60)) {
-        if stream.write_all(piece).is_err() {
+
+    for chunk in bytes.chunks(1 + rng.below(60)) {
+        if stream.write_all(chunk).is_err() {
             return;
         }
         if rng.below(20) == 0 {

@@ -19,8 +19,8 @@ pub fn server() -> Server {
 }
 
 /// As [`server`], with options of one's own.
-pub fn server_with(change: impl FnOnce(Options) -> Options) -> Server {
-    Server::start(change(Options::new(Kind::from_env())))
+pub fn server_with(configure: impl FnOnce(Options) -> Options) -> Server {
+    Server::start(configure(Options::new(Kind::from_env())))
 }
 
 /// A watch event, flat.
@@ -214,7 +214,7 @@ pub fn sorted_strings(record: &[u8]) -> Vec<String> {
 /// type says.
 pub fn multi_results(record: &[u8]) -> Vec<(i32, i32)> {
     let mut reader = Reader::new(record);
-    let mut list = Vec::new();
+    let mut results = Vec::new();
     loop {
         let kind = reader.int("type").expect("a header");
         let done = reader.boolean("done").expect("a header");
@@ -222,8 +222,9 @@ pub fn multi_results(record: &[u8]) -> Vec<(i32, i32)> {
         if done {
             assert_eq!((kind, code), (-1, -1), "the end of a multi");
             assert!(reader.is_empty(), "nothing stands behind the end of a multi");
-            return list;
+            return results;
         }
+
         let op = Op(kind);
         match op {
             Op::CREATE | Op::CREATE2 => {
@@ -241,7 +242,7 @@ pub fn multi_results(record: &[u8]) -> Vec<(i32, i32)> {
         if matches!(op, Op::CREATE2 | Op::SET_DATA | Op::GET_DATA) {
             Stat::decode(&mut reader).expect("a stat");
         }
-        list.push((kind, code));
+        results.push((kind, code));
     }
 }
 

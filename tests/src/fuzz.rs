@@ -54,36 +54,36 @@ pub const TARGETS: &[Target] = &[
 pub fn mutate(rng: &mut Rng, input: &[u8]) -> Vec<u8> {
     let mut out = input.to_vec();
     for _ in 0..1 + rng.below(4) {
-        let at = rng.below(out.len() + 1);
+        let offset = rng.below(out.len() + 1);
         match rng.below(8) {
-            0 if at < out.len() => out[at] ^= 1 << rng.below(8),
-            1 if at < out.len() => out[at] = *rng.pick(&[0, 1, 0x7f, 0x80, 0xff]),
-            2 if at + 4 <= out.len() => {
-                let odd = [-1, 0, 1, i32::MAX, i32::MIN, -2, 1 << 20];
-                let value: i32 = *rng.pick(&odd);
-                out[at..at + 4].copy_from_slice(&value.to_be_bytes());
+            0 if offset < out.len() => out[offset] ^= 1 << rng.below(8),
+            1 if offset < out.len() => out[offset] = *rng.pick(&[0, 1, 0x7f, 0x80, 0xff]),
+            2 if offset + 4 <= out.len() => {
+                let boundaries = [-1, 0, 1, i32::MAX, i32::MIN, -2, 1 << 20];
+                let value: i32 = *rng.pick(&boundaries);
+                out[offset..offset + 4].copy_from_slice(&value.to_be_bytes());
             }
             // Zxids, epochs, sessions: the largest, the smallest, and the last epoch that there is.
-            7 if at + 8 <= out.len() => {
-                let odd =
+            7 if offset + 8 <= out.len() => {
+                let boundaries =
                     [i64::MAX, i64::MIN, -1, 0x7fff_ffff, 0x7fff_ffff_0000_0000, 0x7fff_fffe << 32];
-                let value: i64 = *rng.pick(&odd);
-                out[at..at + 8].copy_from_slice(&value.to_be_bytes());
+                let value: i64 = *rng.pick(&boundaries);
+                out[offset..offset + 8].copy_from_slice(&value.to_be_bytes());
             }
-            3 => out.truncate(at),
+            3 => out.truncate(offset),
             4 => {
                 let count = rng.below(9);
-                let more = rng.bytes(count);
-                out.splice(at..at, more);
+                let inserted = rng.bytes(count);
+                out.splice(offset..offset, inserted);
             }
-            5 if at < out.len() => {
-                let to = at + rng.below((out.len() - at).min(64) + 1);
-                let piece = out[at..to].to_vec();
-                out.splice(at..at, piece);
+            5 if offset < out.len() => {
+                let end = offset + rng.below((out.len() - offset).min(64) + 1);
+                let piece = out[offset..end].to_vec();
+                out.splice(offset..offset, piece);
             }
-            _ if at < out.len() => {
-                let to = at + rng.below((out.len() - at).min(64) + 1);
-                out.drain(at..to);
+            _ if offset < out.len() => {
+                let end = offset + rng.below((out.len() - offset).min(64) + 1);
+                out.drain(offset..end);
             }
             _ => {}
         }

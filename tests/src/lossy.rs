@@ -14,7 +14,7 @@ use zk_wire::{Op, Reader};
 use crate::fixture::Conn;
 
 /// Runs that go on side by side.
-const AT_ONCE: usize = 16;
+const CONCURRENT_CASES: usize = 16;
 
 /// What happens at a chosen message.
 #[derive(Clone)]
@@ -29,8 +29,8 @@ pub enum Mishap {
 
 struct Shared {
     servers: Vec<SocketAddr>,
-    chosen: Vec<usize>,
-    mishap: Mishap,
+    fault_points: Vec<usize>,
+    fault: Mishap,
     count: AtomicUsize,
     /// It is locked while the session is ended, so that its client does not return too early.
     session: Mutex<Option<ConnectResponse>>,
@@ -48,11 +48,11 @@ pub struct Proxy {
 
 impl Shared {
     /// Whether the connection goes on with this message.
-    fn passes(&self) -> bool {
-        if !self.chosen.contains(&self.count.fetch_add(1, SeqCst)) {
+    fn on_message(&self) -> bool {
+        if !self.fault_points.contains(&self.count.fetch_add(1, SeqCst)) {
             return true;
         }
-        match &self.mishap {
+        match &self.fault {
             Mishap::Loss => {}
             Mishap::Expiry => {
                 let locked = self.session.lock().unwrap();
@@ -64,11 +64,12 @@ impl Shared {
             }
             Mishap::Call(call) => call(),
         }
-        matches!(self.mishap, Mishap::Call(_))
+        matches!(self.fault, Mishap::Call(_))
     }
 
-    fn pass(&self, mut from: TcpStream, mut to: TcpStream, is_from_server: bool) {
-        let (mut length, mut is_first) = ([0; 4], true);
+    fn forward(&self, mut from: TcpStream, mut to: TcpStream, is_from_server: bool) {
+        let mut length = [0; 4];
+        let mut is_first = true;
         while from.read_exact(&mut length).is_ok() {
             let mut body = vec![0; u32::from_be_bytes(length) as usize];
             if from.read_exact(&mut body).is_err() {
@@ -78,37 +79,50 @@ impl Shared {
                 let session = ConnectResponse::decode(&mut Reader::new(&body)).unwrap();
                 self.session.lock().unwrap().get_or_insert(session);
             }
-            let counts = !std::mem::take(&mut is_first) && body[0] < 0x80;
-            if counts && !self.passes() || to.write_all(&[&length[..], &body].concat()).is_err() {
+
+            let is_counted = !std::mem::take(&mut is_first) && body[0] < 0x80;
+            if is_counted && !self.on_message() {
+                break;
+            }
+            if to.write_all(&[&length[..], &body].concat()).is_err() {
                 break;
             }
         }
-        [from, to].iter().for_each(|stream| _ = stream.shutdown(Shutdown::Both));
+        let _ = from.shutdown(Shutdown::Both);
+        let _ = to.shutdown(Shutdown::Both);
     }
 }
 
 impl Proxy {
     /// Starts a proxy that acts at the messages with these numbers.
-    pub fn start(servers: &[SocketAddr], chosen: &[usize], mishap: Mishap) -> Proxy {
+    pub fn start(servers: &[SocketAddr], fault_points: &[usize], fault: Mishap) -> Proxy {
         static RUNS: AtomicUsize = AtomicUsize::new(0);
-        let (listener, run) =
-            (TcpListener::bind("127.0.0.1:0").unwrap(), RUNS.fetch_add(1, SeqCst));
-        let (count, session, is_stopped) = Default::default();
-        let (servers, chosen) = (servers.to_vec(), chosen.to_vec());
-        let path = format!("/{run}-at-{chosen:?}");
-        let shared = Arc::new(Shared { servers, chosen, mishap, count, session, is_stopped });
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let run = RUNS.fetch_add(1, SeqCst);
+        let path = format!("/{run}-at-{fault_points:?}");
+        let shared = Arc::new(Shared {
+            servers: servers.to_vec(),
+            fault_points: fault_points.to_vec(),
+            fault,
+            count: AtomicUsize::new(0),
+            session: Mutex::new(None),
+            is_stopped: AtomicBool::new(false),
+        });
         let proxy = Proxy { address: listener.local_addr().unwrap(), path, shared: shared.clone() };
+
         std::thread::spawn(move || {
             let accepted =
                 listener.incoming().flatten().take_while(|_| !shared.is_stopped.load(SeqCst));
-            for (near, server) in accepted.zip(shared.servers.iter().cycle().skip(run % 3)) {
+            for (downstream, server) in accepted.zip(shared.servers.iter().cycle().skip(run % 3)) {
                 drop(shared.session.lock());
-                let Ok(far) = TcpStream::connect(server) else { return };
-                let [near2, far2] = [&near, &far].map(|it| it.try_clone().unwrap());
-                for (from, to, is_from_server) in [(near, far, false), (far2, near2, true)] {
+                let Ok(upstream) = TcpStream::connect(server) else { return };
+                let replies =
+                    (upstream.try_clone().unwrap(), downstream.try_clone().unwrap(), true);
+                let requests = (downstream, upstream, false);
+                for (from, to, is_from_server) in [requests, replies] {
                     let shared = shared.clone();
                     to.set_nodelay(true).unwrap();
-                    std::thread::spawn(move || shared.pass(from, to, is_from_server));
+                    std::thread::spawn(move || shared.forward(from, to, is_from_server));
                 }
             }
         });
@@ -135,15 +149,22 @@ pub fn for_each_message(pairs: bool, run: impl Fn(&[usize]) -> usize + Sync) {
     let count = run(&[]);
     assert!(count >= 2, "{count} messages");
     let mut cases: Vec<_> = (0..count).map(|first| vec![first]).collect();
-    for first in (0..count).filter(|_| pairs) {
-        // A repetition adds messages.
-        cases.extend((first + 1..count + 4).map(|second| vec![first, second]));
+    if pairs {
+        for first in 0..count {
+            // A repetition adds messages.
+            cases.extend((first + 1..count + 4).map(|second| vec![first, second]));
+        }
     }
+
     let cases = Mutex::new(cases.iter());
     let next = || cases.lock().unwrap().next();
     std::thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
-            scope.spawn(|| std::iter::from_fn(next).for_each(|chosen| _ = run(chosen)));
+        for _ in 0..CONCURRENT_CASES {
+            scope.spawn(|| {
+                while let Some(fault_points) = next() {
+                    run(fault_points);
+                }
+            });
         }
     });
 }

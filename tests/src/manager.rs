@@ -27,30 +27,31 @@ pub struct Kept {
 #[derive(Debug)]
 pub struct Manager {
     home: PathBuf,
-    kept: Arc<Mutex<Kept>>,
+    stored: Arc<Mutex<Kept>>,
     /// Gets a message when the thread has read `SYNC`.
     synced: Mutex<Receiver<()>>,
 }
 
-fn listen(socket: &OwnedFd, kept: &Mutex<Kept>, synced: &mpsc::Sender<()>) {
+fn listen(socket: &OwnedFd, stored: &Mutex<Kept>, synced: &mpsc::Sender<()>) {
     let mut bytes = [0; 4096];
     loop {
         let (count, mut fds) = match pass_fds::receive(socket, &mut bytes) {
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             received => received.expect("a message"),
         };
+
         let text = String::from_utf8_lossy(&bytes[..count]);
-        let mut kept = kept.lock().expect("no panic");
+        let mut stored = stored.lock().expect("no panic");
         match Vec::from_iter(text.lines())[..] {
-            ["FDSTORE=1", "FDNAME=connection", ..] => kept.connection = fds.pop(),
+            ["FDSTORE=1", "FDNAME=connection", ..] => stored.connection = fds.pop(),
             ["FDSTORE=1", "FDNAME=state", ..] => {
                 let file = File::from(fds.pop().expect("a file"));
                 let mut state = vec![0; file.metadata().expect("a size").len() as usize];
                 file.read_exact_at(&mut state, 0).expect("its bytes");
-                kept.state = Some(state);
+                stored.state = Some(state);
             }
-            ["FDSTOREREMOVE=1", "FDNAME=connection"] => kept.connection = None,
-            ["FDSTOREREMOVE=1", "FDNAME=state"] => kept.state = None,
+            ["FDSTOREREMOVE=1", "FDNAME=connection"] => stored.connection = None,
+            ["FDSTOREREMOVE=1", "FDNAME=state"] => stored.state = None,
             ["SYNC"] => synced.send(()).expect("the test waits"),
             ["END"] => return,
             _ => {}
@@ -61,10 +62,11 @@ fn listen(socket: &OwnedFd, kept: &Mutex<Kept>, synced: &mpsc::Sender<()>) {
 impl Manager {
     pub fn new(home: &Path) -> Manager {
         let socket = UnixDatagram::bind(home.join("notify")).expect("a socket").into();
-        let ((sender, synced), kept) = (mpsc::channel(), Arc::<Mutex<Kept>>::default());
-        let shared = kept.clone();
+        let (sender, synced) = mpsc::channel();
+        let stored = Arc::<Mutex<Kept>>::default();
+        let shared = stored.clone();
         std::thread::spawn(move || listen(&socket, &shared, &sender));
-        Manager { home: home.to_owned(), kept, synced: Mutex::new(synced) }
+        Manager { home: home.to_owned(), stored, synced: Mutex::new(synced) }
     }
 
     fn send(&self, text: &str) -> std::io::Result<usize> {
@@ -75,29 +77,32 @@ impl Manager {
     pub fn take(&self) -> Kept {
         self.send("SYNC").expect("the thread listens");
         self.synced.lock().expect("no panic").recv().expect("the thread answers");
-        std::mem::take(&mut self.kept.lock().expect("no panic"))
+        std::mem::take(&mut self.stored.lock().expect("no panic"))
     }
 
     /// The command that runs `program` with what was kept. As with systemd, that stays kept until the server
     /// has it removed. Only a shell knows the id that the process will have.
-    pub fn command(&self, program: impl AsRef<OsStr>, kept: Kept) -> Command {
-        let (mut command, mut names) = (process::command("sh"), Vec::new());
+    pub fn command(&self, program: impl AsRef<OsStr>, stored: Kept) -> Command {
+        let mut command = process::command("sh");
+        let mut names = Vec::new();
         let mut script = String::new();
-        if let Some(fd) = &kept.connection {
+        if let Some(fd) = &stored.connection {
             command.stdin(Stdio::from(fd.try_clone().expect("a descriptor")));
             names.push("connection");
             script += "exec 3<&0 0</dev/null; ";
         }
-        if let Some(bytes) = &kept.state {
+        if let Some(bytes) = &stored.state {
             std::fs::write(self.home.join("state"), bytes).expect("a test can write its files");
             script += &format!("exec {}<state; ", 3 + names.len());
             names.push("state");
         }
         if !names.is_empty() {
-            let (count, names) = (names.len(), names.join(":"));
+            let count = names.len();
+            let names = names.join(":");
             script += &format!("LISTEN_PID=$$ LISTEN_FDS={count} LISTEN_FDNAMES={names} ");
         }
-        *self.kept.lock().expect("no panic") = kept;
+
+        *self.stored.lock().expect("no panic") = stored;
         command.args(["-c", &(script + "exec \"$0\" \"$@\"")]).arg(program);
         command.current_dir(&self.home).env("NOTIFY_SOCKET", self.home.join("notify"));
         command

@@ -12,10 +12,10 @@ use std::sync::Mutex;
 use nix::fcntl::{Flock, FlockArg};
 
 /// Not below `$TMPDIR`, because all processes must agree on it.
-const LOCKS: &str = "/tmp/zk-tests-ports";
+const LOCK_DIR: &str = "/tmp/zk-tests-ports";
 /// Below the ports that the kernel gives to connections.
 const PORTS: Range<u16> = 10_000..32_000;
-const BLOCK: u16 = 100;
+const BLOCK_SIZE: u16 = 100;
 
 /// A loopback address with a port of its own, at which no other program listens.
 pub fn free_address() -> SocketAddr {
@@ -42,12 +42,12 @@ pub fn free_ports(count: u16) -> Range<u16> {
 /// Waits for the block that contains `port`, and returns its lock and its ports. This is for fixtures
 /// whose ports cannot be replaced.
 pub fn lock_block_of(port: u16) -> (Flock<File>, Range<u16>) {
-    let first = port - port % BLOCK;
-    let path = format!("{LOCKS}/{first}");
-    create(LOCKS, 0o1777);
-    create(&path, 0o755);
+    let first = port - port % BLOCK_SIZE;
+    let path = format!("{LOCK_DIR}/{first}");
+    ensure_dir(LOCK_DIR, 0o1777);
+    ensure_dir(&path, 0o755);
     let lock = Flock::lock(File::open(path).expect("it was created"), FlockArg::LockExclusive);
-    (lock.expect("a directory can be locked"), first..first + BLOCK)
+    (lock.expect("a directory can be locked"), first..first + BLOCK_SIZE)
 }
 
 fn loopback(port: u16) -> SocketAddr {
@@ -55,19 +55,19 @@ fn loopback(port: u16) -> SocketAddr {
 }
 
 fn take_block() -> Range<u16> {
-    create(LOCKS, 0o1777);
-    let first = PORTS.step_by(BLOCK.into()).find(|first| {
-        let path = format!("{LOCKS}/{first}");
-        create(&path, 0o755);
+    ensure_dir(LOCK_DIR, 0o1777);
+    let first = PORTS.step_by(BLOCK_SIZE.into()).find(|first| {
+        let path = format!("{LOCK_DIR}/{first}");
+        ensure_dir(&path, 0o755);
         let lock = |file| Flock::lock(file, FlockArg::LockExclusiveNonblock).map(std::mem::forget);
         File::open(path).is_ok_and(|file| lock(file).is_ok())
     });
-    let first = first.unwrap_or_else(|| panic!("no directory in {LOCKS} can be locked"));
-    first..first + BLOCK
+    let first = first.unwrap_or_else(|| panic!("no directory in {LOCK_DIR} can be locked"));
+    first..first + BLOCK_SIZE
 }
 
 /// Creates a directory unless it exists. Other users need the mode, whatever our umask is.
-fn create(path: &str, mode: u32) {
+fn ensure_dir(path: &str, mode: u32) {
     if fs::create_dir(path).is_ok() {
         fs::set_permissions(path, Permissions::from_mode(mode)).expect("it is ours");
     }

@@ -19,32 +19,32 @@ pub fn root() -> PathBuf {
 
 /// The folder of the profile that the running program was built in, such as `target/debug`.
 pub fn profile_dir() -> PathBuf {
-    let here = std::env::current_exe().expect("a program knows its file");
-    let folder = here.ancestors().skip(1).find(|folder| !folder.ends_with("deps"));
-    folder.expect("a file is in a folder").to_owned()
+    let executable = std::env::current_exe().expect("a program knows its file");
+    let dir = executable.ancestors().skip(1).find(|dir| !dir.ends_with("deps"));
+    dir.expect("a file is in a folder").to_owned()
 }
 
 /// Our server: `$ZK_AGENT_BIN`, or the one that cargo has built with the tests.
 pub fn our_binary() -> PathBuf {
-    built("ZK_AGENT_BIN", "zk-agent", "cargo build")
+    find_artifact("ZK_AGENT_BIN", "zk-agent", "cargo build")
 }
 
 /// Our command line: `$ZKCTL_BIN`, or the one that cargo has built with the tests.
 pub fn zkctl_binary() -> PathBuf {
-    built("ZKCTL_BIN", "zkctl", "cargo build")
+    find_artifact("ZKCTL_BIN", "zkctl", "cargo build")
 }
 
 /// The server of an earlier commit.
 pub fn earlier_binary(commit: &str) -> PathBuf {
-    built("ZK_EARLIER_SERVERS", "../earlier", ".ci/run build-earlier-servers").join(commit)
+    find_artifact("ZK_EARLIER_SERVERS", "../earlier", ".ci/run build-earlier-servers").join(commit)
 }
 
 /// What `cargo xtask capi` or `cargo xtask dropin` has made, by the name of the task.
 pub fn c_library(task: &str) -> PathBuf {
-    built("ZK_C_LIBRARIES", "c", ".ci/run build-c").join(task)
+    find_artifact("ZK_C_LIBRARIES", "c", ".ci/run build-c").join(task)
 }
 
-fn built(variable: &str, name: &str, remedy: &str) -> PathBuf {
+fn find_artifact(variable: &str, name: &str, remedy: &str) -> PathBuf {
     let path = std::env::var_os(variable).map_or_else(|| profile_dir().join(name), PathBuf::from);
     assert!(path.exists(), "{} is missing; run {remedy}, or set {variable}", path.display());
     // Servers run in directories of their own.
@@ -59,20 +59,23 @@ pub fn run(command: &mut Command) -> String {
         .stderr(Stdio::piped())
         .spawn()
         .expect("a program starts");
-    let (mut out, mut error) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+    let mut stdout = child.stdout.take().unwrap();
+    let mut stderr = child.stderr.take().unwrap();
     let errors = std::thread::spawn(move || {
         let mut text = Vec::new();
-        let _ = error.read_to_end(&mut text);
+        let _ = stderr.read_to_end(&mut text);
         String::from_utf8_lossy(&text).into_owned()
     });
     let output = std::thread::spawn(move || {
         let mut text = Vec::new();
-        let _ = out.read_to_end(&mut text);
+        let _ = stdout.read_to_end(&mut text);
         String::from_utf8_lossy(&text).into_owned()
     });
+
     let status = wait::exit(&mut child, RUN_MAX);
-    let (output, errors) = (output.join().unwrap(), errors.join().unwrap());
-    let good = status.is_some_and(|status| status.success());
-    assert!(good, "{command:?}: {status:?}\n{output}{errors}");
+    let output = output.join().unwrap();
+    let errors = errors.join().unwrap();
+    let succeeded = status.is_some_and(|status| status.success());
+    assert!(succeeded, "{command:?}: {status:?}\n{output}{errors}");
     output
 }

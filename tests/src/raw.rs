@@ -92,11 +92,11 @@ impl Raw {
 
     /// Reads once. False at the end of the stream.
     fn fill(&mut self, deadline: Instant) -> Result<bool, Late> {
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        if remaining.is_zero() {
             return Err(Late);
         }
-        self.stream.set_read_timeout(Some(left)).expect("a socket takes its options");
+        self.stream.set_read_timeout(Some(remaining)).expect("a socket takes its options");
         let mut chunk = [0u8; 64 << 10];
         match self.stream.read(&mut chunk) {
             Ok(0) => Ok(false),
@@ -147,9 +147,9 @@ impl Raw {
 /// A body with its length before it.
 pub fn framed(body: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(body.len() + 4);
-    let at = frame::begin(&mut out);
+    let start = frame::begin(&mut out);
     out.extend_from_slice(body);
-    frame::end(&mut out, at);
+    frame::end(&mut out, start);
     out
 }
 

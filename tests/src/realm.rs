@@ -38,6 +38,7 @@ impl Realm {
             realm.run("kadmin.local", &["-q", &format!("addprinc -randkey {principal}")]);
             realm.add_keys(principal, keytab);
         }
+
         let log = realm.folder().join("kdc.out");
         realm.kdc = Some(Process::spawn(realm.command(tool("krb5kdc")).arg("-n"), &log));
         wait::until("the KDC listens", || TcpStream::connect(address).is_ok());
@@ -64,6 +65,7 @@ impl Realm {
              [realms]\n EXAMPLE.TEST = {{\n  kdc = 127.0.0.1:{port}\n }}\n"
         );
         fs::write(self.folder().join("krb5.conf"), text).unwrap();
+
         let text = format!(
             "[kdcdefaults]\n kdc_listen = 127.0.0.1:{port}\n kdc_tcp_listen = 127.0.0.1:{port}\n\
              [realms]\n EXAMPLE.TEST = {{\n  database_name = {folder}/principal\n  \

@@ -54,9 +54,11 @@ impl Changing {
     /// Starts a server that knows the first three and itself.
     pub fn spawn(&mut self, kind: Kind, sid: i64, role: &'static str) {
         let member = Member { kind, role, ..self.members[&sid] };
-        let mut list: Vec<Member> = (1..=3).map(|sid| self.members[&sid]).collect();
-        list.extend((sid > 3).then_some(member));
-        self.servers.insert(sid, member.spawn(&list, |options| options.lines(&self.lines)));
+        let mut membership: Vec<Member> = (1..=3).map(|sid| self.members[&sid]).collect();
+        if sid > 3 {
+            membership.push(member);
+        }
+        self.servers.insert(sid, member.spawn(&membership, |options| options.lines(&self.lines)));
     }
 
     /// Moves the ports of a server: clients, proposals, votes. Its line has the new ports.
@@ -66,7 +68,8 @@ impl Changing {
             member.client = free_address();
         }
         if peers {
-            (member.quorum, member.election) = (free_address(), free_address());
+            member.quorum = free_address();
+            member.election = free_address();
         }
     }
 
@@ -96,8 +99,12 @@ impl Changing {
 
     /// Waits until this holds.
     #[track_caller]
-    pub fn wait_until(&mut self, what: &str, mut done: impl FnMut(&mut Changing) -> bool) {
-        wait::until(what, || done(self));
+    pub fn wait_until(
+        &mut self,
+        description: &str,
+        mut condition: impl FnMut(&mut Changing) -> bool,
+    ) {
+        wait::until(description, || condition(self));
     }
 
     /// Asks a server for another configuration, as the super user.
@@ -112,13 +119,14 @@ impl Changing {
     pub fn change(&mut self, joining: &[String], leaving: &str, shown_by: &[i64]) -> String {
         let joining = (!joining.is_empty()).then(|| joining.join(","));
         let leaving = (!leaving.is_empty()).then_some(leaving);
-        let asked = record::reconfigure(joining.as_deref(), leaving, None, -1);
+        let request = record::reconfigure(joining.as_deref(), leaving, None, -1);
+
         let mut text = String::new();
         self.wait_until("an accepted reconfig", |ensemble| {
             let Some(leader) = ensemble.leader() else { return false };
-            let Some(reply) = ensemble.ask(leader, &asked) else { return false };
-            let retry = [Code::NEW_CONFIG_NO_QUORUM, Code::RECONFIG_IN_PROGRESS];
-            if retry.contains(&reply.header.code) {
+            let Some(reply) = ensemble.ask(leader, &request) else { return false };
+            let retryable = [Code::NEW_CONFIG_NO_QUORUM, Code::RECONFIG_IN_PROGRESS];
+            if retryable.contains(&reply.header.code) {
                 return false;
             }
             assert_eq!(reply.header.code, Code::OK, "{joining:?} {leaving:?}");
@@ -126,9 +134,10 @@ impl Changing {
             text = String::from_utf8_lossy(data).into_owned();
             true
         });
+
         for sid in shown_by {
-            let what = format!("server {sid} with {text}");
-            self.wait_until(&what, |ensemble| ensemble.config(*sid).as_ref() == Some(&text));
+            let description = format!("server {sid} with {text}");
+            self.wait_until(&description, |ensemble| ensemble.config(*sid).as_ref() == Some(&text));
         }
         text
     }
@@ -154,22 +163,27 @@ impl Load {
     pub fn start(addresses: Vec<SocketAddr>) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let addresses = Arc::new(Mutex::new(addresses));
-        let (ends, places) = (Arc::clone(&stop), Arc::clone(&addresses));
+        let should_stop = Arc::clone(&stop);
+        let shared_addresses = Arc::clone(&addresses);
+
         let thread = std::thread::spawn(move || {
-            let (mut acknowledged, mut number, mut conn) = (Vec::new(), 0usize, None::<Conn>);
-            while !ends.load(Ordering::Relaxed) {
+            let mut acknowledged = Vec::new();
+            let mut number = 0usize;
+            let mut conn: Option<Conn> = None;
+            while !should_stop.load(Ordering::Relaxed) {
                 number += 1;
                 let path = format!("/load/{number:06}");
-                let made = conn.as_mut().and_then(|conn| {
+                let reply = conn.as_mut().and_then(|conn| {
                     conn.send(Op::CREATE, &record::create(&path, b"load", 0));
                     conn.receive_or_end()
                 });
-                match made {
+                match reply {
                     Some(reply) if reply.header.code == Code::OK => acknowledged.push(path),
                     Some(_) => {}
                     None => {
-                        let all = places.lock().expect("nobody panics with it").clone();
-                        let address = all[number % all.len()];
+                        let candidates =
+                            shared_addresses.lock().expect("nobody panics with it").clone();
+                        let address = candidates[number % candidates.len()];
                         conn = Conn::try_open(address);
                         if conn.is_none() {
                             std::thread::sleep(Duration::from_millis(2));

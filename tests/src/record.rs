@@ -5,7 +5,7 @@ use zk_wire::multi::{encode_end, encode_header};
 use zk_wire::request as wire;
 use zk_wire::{Op, Writer};
 
-fn bytes(write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+fn encode_with(write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut out = Vec::new();
     write(&mut out);
     out
@@ -18,12 +18,12 @@ pub fn create(path: &str, data: &[u8], flags: i32) -> Vec<u8> {
 
 /// create and its variants.
 pub fn create_acl(path: &str, data: Option<&[u8]>, acl: &[Acl], flags: i32) -> Vec<u8> {
-    bytes(|out| wire::encode_create(out, path, data, acl, flags, None))
+    encode_with(|out| wire::encode_create(out, path, data, acl, flags, None))
 }
 
 /// create with a null ACL vector.
 pub fn create_null_acl(path: &str, flags: i32) -> Vec<u8> {
-    bytes(|out| {
+    encode_with(|out| {
         out.put_string(path);
         out.put_buffer(Some(b""));
         out.put_int(-1);
@@ -33,7 +33,7 @@ pub fn create_null_acl(path: &str, flags: i32) -> Vec<u8> {
 
 /// createTTL, with the open ACL.
 pub fn create_ttl(path: &str, flags: i32, ttl_ms: i64) -> Vec<u8> {
-    bytes(|out| wire::encode_create(out, path, Some(b""), &Acl::open(), flags, Some(ttl_ms)))
+    encode_with(|out| wire::encode_create(out, path, Some(b""), &Acl::open(), flags, Some(ttl_ms)))
 }
 
 /// A restoreZnode without a TTL.
@@ -47,31 +47,31 @@ pub fn restore(path: &str, data: &[u8], flags: i32, version: i32, counter: i32) 
 
 /// sync, getACL, getEphemerals, getAllChildrenNumber, deleteContainer.
 pub fn path(path: &str) -> Vec<u8> {
-    bytes(|out| wire::encode_path(out, path))
+    encode_with(|out| wire::encode_path(out, path))
 }
 
 /// delete, check, addWatch, checkWatches, removeWatches.
 pub fn path_int(path: &str, number: i32) -> Vec<u8> {
-    bytes(|out| wire::encode_path_int(out, path, number))
+    encode_with(|out| wire::encode_path_int(out, path, number))
 }
 
 /// exists, getData, getChildren, getChildren2.
 pub fn path_watch(path: &str, watch: bool) -> Vec<u8> {
-    bytes(|out| wire::encode_path_watch(out, path, watch))
+    encode_with(|out| wire::encode_path_watch(out, path, watch))
 }
 
 /// setData.
 pub fn set_data(path: &str, data: Option<&[u8]>, version: i32) -> Vec<u8> {
-    bytes(|out| wire::encode_set_data(out, path, data, version))
+    encode_with(|out| wire::encode_set_data(out, path, data, version))
 }
 
 /// setACL.
 pub fn set_acl(path: &str, acl: &[Acl], version: i32) -> Vec<u8> {
-    bytes(|out| wire::encode_set_acl(out, path, acl, version))
+    encode_with(|out| wire::encode_set_acl(out, path, acl, version))
 }
 
 pub fn auth(scheme: &str, auth: &[u8]) -> Vec<u8> {
-    bytes(|out| wire::encode_auth(out, scheme, auth))
+    encode_with(|out| wire::encode_auth(out, scheme, auth))
 }
 
 /// reconfig by what joins.
@@ -86,7 +86,7 @@ pub fn reconfigure(
     members: Option<&str>,
     config_id: i64,
 ) -> Vec<u8> {
-    bytes(|out| {
+    encode_with(|out| {
         wire::ReconfigRequest {
             joining: joining.map(|text| text.into()),
             leaving: leaving.map(|text| text.into()),
@@ -98,9 +98,9 @@ pub fn reconfigure(
 }
 
 /// multi and multiRead, from operations and their records.
-pub fn multi(subs: &[(Op, Vec<u8>)]) -> Vec<u8> {
-    bytes(|out| {
-        for (op, record) in subs {
+pub fn multi(operations: &[(Op, Vec<u8>)]) -> Vec<u8> {
+    encode_with(|out| {
+        for (op, record) in operations {
             encode_header(out, op.0, false, -1);
             out.extend_from_slice(record);
         }
@@ -110,7 +110,7 @@ pub fn multi(subs: &[(Op, Vec<u8>)]) -> Vec<u8> {
 
 /// setWatches (three lists) and setWatches2 (five lists).
 pub fn set_watches(relative_zxid: i64, lists: &[&[&str]]) -> Vec<u8> {
-    bytes(|out| {
+    encode_with(|out| {
         out.put_long(relative_zxid);
         for list in lists {
             out.put_strings(list);

@@ -37,12 +37,12 @@ impl Rng {
     /// One of a list of (weight, thing), by weight.
     pub fn weighted<'a, T>(&mut self, list: &'a [(u32, T)]) -> &'a T {
         let total: u32 = list.iter().map(|(weight, _)| weight).sum();
-        let mut at = self.below(total as usize) as u32;
-        for (weight, thing) in list {
-            if at < *weight {
-                return thing;
+        let mut remaining = self.below(total as usize) as u32;
+        for (weight, item) in list {
+            if remaining < *weight {
+                return item;
             }
-            at -= weight;
+            remaining -= weight;
         }
         unreachable!("the weights add up to the total")
     }

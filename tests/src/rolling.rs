@@ -26,30 +26,34 @@ pub struct Rolling {
 }
 
 /// The address of a server, as the server list has it.
-pub fn host(at: usize) -> String {
-    format!("127.0.0.{}", at + 1)
+pub fn host(index: usize) -> String {
+    format!("127.0.0.{}", index + 1)
 }
 
 /// Gives a server a certificate for its host, and has it know the others by this CA.
-pub fn certified(ca: &Authority, at: usize, mut options: Options) -> Options {
+pub fn certified(ca: &Authority, index: usize, mut options: Options) -> Options {
     if options.kind.is_apache() {
         // ZooKeeper would look for the source address, 127.0.0.1, in every member's certificate.
         options = options.property("zookeeper.ssl.quorum.clientHostnameVerification", "false");
     }
-    let own =
-        ca.issue(Wish { name: format!("zk{}", at + 1), hosts: vec![host(at)], ..Wish::default() });
+    let key_store = ca.issue(Wish {
+        name: format!("zk{}", index + 1),
+        hosts: vec![host(index)],
+        ..Wish::default()
+    });
     options
-        .line(&format!("ssl.quorum.keyStore.location={}", own.display()))
+        .line(&format!("ssl.quorum.keyStore.location={}", key_store.display()))
         .line(&format!("ssl.quorum.trustStore.location={}", ca.path().display()))
 }
 
 impl Rolling {
     /// Starts a server of each kind, with the options that `with` adds for its index.
-    pub fn start(kinds: &[Kind], with: impl Fn(usize, Options) -> Options) -> Rolling {
+    pub fn start(kinds: &[Kind], configure: impl Fn(usize, Options) -> Options) -> Rolling {
         let member = |(id, kind): (usize, &Kind)| Member::new(id, *kind).on_own_host();
         let members: Vec<Member> = (1..).zip(kinds).map(member).collect();
-        let ensemble =
-            Ensemble::start_with(&members, |at, options| with(at, options.lines(&LINES)));
+        let ensemble = Ensemble::start_with(&members, |index, options| {
+            configure(index, options.lines(&LINES))
+        });
         Rolling { ensemble, kinds: kinds.to_vec() }
     }
 
@@ -60,13 +64,13 @@ impl Rolling {
 
     /// Has clients read and write from now on.
     pub fn load(&self) -> Load {
-        let places = self.kinds.iter().enumerate().map(|(at, kind)| {
+        let addresses = self.kinds.iter().enumerate().map(|(index, kind)| {
             let usage = if kind.is_apache() { Use::Writes } else { Use::All };
-            (self.ensemble.address(at), usage)
+            (self.ensemble.address(index), usage)
         });
         let plan =
             Plan { readers: 2, writers: 2, timeout_ms: 20_000, seed: 7, create2_in_multi: true };
-        let load = Load::start(places.collect(), plan);
+        let load = Load::start(addresses.collect(), plan);
         self.progress(&load);
         load
     }
@@ -81,9 +85,11 @@ impl Rolling {
 
     /// Restarts each server with further lines of settings, while clients write.
     pub fn roll(&mut self, lines: &[String], load: &Load) {
-        for at in 0..self.kinds.len() {
-            lines.iter().for_each(|line| self.ensemble.servers[at].configure(line));
-            self.ensemble.respawn(at);
+        for index in 0..self.kinds.len() {
+            for line in lines {
+                self.ensemble.servers[index].configure(line);
+            }
+            self.ensemble.respawn(index);
             self.wait_serving();
             self.progress(load);
         }
@@ -93,12 +99,12 @@ impl Rolling {
     /// equal and the highest id wins.
     pub fn change_leaders(&mut self, load: &Load) {
         let last = self.kinds.len() - 1;
-        for wanted in [true, false] {
+        for last_should_lead in [true, false] {
             load.pause();
             // On a busy machine a vote may come late, or a member may lack the last txn.
             for _ in 0..ELECTIONS_MAX {
                 let leader = self.wait_serving();
-                if (leader == last) == wanted {
+                if (leader == last) == last_should_lead {
                     break;
                 }
                 self.ensemble.servers[leader].kill();
@@ -106,7 +112,7 @@ impl Rolling {
                 self.ensemble.respawn(leader);
             }
             let leader = self.wait_serving();
-            assert_eq!(leader == last, wanted, "{}", self.ensemble.output());
+            assert_eq!(leader == last, last_should_lead, "{}", self.ensemble.output());
             load.resume();
             self.progress(load);
         }
@@ -114,8 +120,9 @@ impl Rolling {
 
     /// Ends the clients and the servers, and compares what the clients saw with the logs.
     pub fn finish(self, load: Load) {
-        let places: Vec<_> = (0..self.kinds.len()).map(|at| self.ensemble.address(at)).collect();
-        load.settle(&places);
+        let addresses: Vec<_> =
+            (0..self.kinds.len()).map(|index| self.ensemble.address(index)).collect();
+        load.settle(&addresses);
         let summary = self.ensemble.verify(load.finish(), &PROMISES);
         println!("{summary:?}");
         assert!(summary.txns > 500, "{summary:?}");
@@ -125,7 +132,7 @@ impl Rolling {
     ///
     /// # Panics
     /// When it does not come.
-    pub fn wait_line(&self, at: usize, text: &str) {
-        self.ensemble.servers[at].wait_line(text);
+    pub fn wait_line(&self, index: usize, text: &str) {
+        self.ensemble.servers[index].wait_line(text);
     }
 }

@@ -10,8 +10,8 @@ pub struct Scratch(TempDir);
 
 impl Scratch {
     /// Makes a new one; `what` is part of its name.
-    pub fn new(what: &str) -> Scratch {
-        Scratch(TempDir::with_prefix(format!("zk-tests-{what}-")).expect("a temporary directory"))
+    pub fn new(label: &str) -> Scratch {
+        Scratch(TempDir::with_prefix(format!("zk-tests-{label}-")).expect("a temporary directory"))
     }
 
     /// Where it is.

@@ -26,7 +26,8 @@ impl Files {
     pub fn new() -> Files {
         let home = Scratch::new("certificates");
         let authority = Authority::new(home.path(), "ca");
-        let (ca, server) = (authority.path(), authority.server("server"));
+        let ca = authority.path();
+        let server = authority.server("server");
         let client = authority.client("alice");
         Files { authority, ca, server, client, home }
     }
@@ -38,8 +39,8 @@ impl Files {
 
     /// The client's certificate and its key, each in a file of its own.
     pub fn apart(&self) -> (PathBuf, PathBuf) {
-        let both = std::fs::read_to_string(&self.client).expect("it was written by us");
-        let (certificate, key) = both.split_at(both.find("-----BEGIN PRIVATE").expect("a key"));
+        let pem = std::fs::read_to_string(&self.client).expect("it was written by us");
+        let (certificate, key) = pem.split_at(pem.find("-----BEGIN PRIVATE").expect("a key"));
         (self.write("alice.crt", certificate), self.write("alice.key", key))
     }
 

@@ -63,12 +63,11 @@ pub struct Options {
 impl Options {
     /// The usual server of that kind.
     pub fn new(kind: Kind) -> Options {
-        let (config, files, properties) = (Vec::new(), Vec::new(), Vec::new());
         Options {
             kind,
-            config,
-            files,
-            properties,
+            config: Vec::new(),
+            files: Vec::new(),
+            properties: Vec::new(),
             environment: Vec::new(),
             heap_mb: 768,
             is_managed: false,
@@ -93,8 +92,8 @@ impl Options {
     }
 
     /// Adds JVM properties.
-    pub fn properties(self, all: &[(&str, &str)]) -> Options {
-        all.iter().fold(self, |options, (name, value)| options.property(name, value))
+    pub fn properties(self, properties: &[(&str, &str)]) -> Options {
+        properties.iter().fold(self, |options, (name, value)| options.property(name, value))
     }
 
     /// Adds a JVM property.
@@ -112,12 +111,12 @@ impl Options {
     /// Starts on a copy of the data directory of another server.
     pub fn data_of(mut self, other: &Server) -> Options {
         let root = other.home().join("data");
-        let mut folders = vec![root.clone()];
-        while let Some(folder) = folders.pop() {
-            for entry in std::fs::read_dir(folder).expect("a folder") {
+        let mut pending_dirs = vec![root.clone()];
+        while let Some(dir) = pending_dirs.pop() {
+            for entry in std::fs::read_dir(dir).expect("a folder") {
                 let path = entry.expect("an entry").path();
                 if path.is_dir() {
-                    folders.push(path);
+                    pending_dirs.push(path);
                     continue;
                 }
                 let name = path.strip_prefix(&root).expect("below").to_string_lossy().into_owned();
@@ -157,8 +156,8 @@ impl Options {
         self.run_under(home, None, Kept::default())
     }
 
-    fn run_under(&self, home: &Path, manager: Option<&Manager>, kept: Kept) -> Process {
-        let mut command = command(self, &home.join("zoo.cfg"), manager, kept);
+    fn run_under(&self, home: &Path, manager: Option<&Manager>, stored: Kept) -> Process {
+        let mut command = command(self, &home.join("zoo.cfg"), manager, stored);
         Process::spawn(command.current_dir(home), &home.join("output"))
     }
 }
@@ -198,6 +197,7 @@ impl Server {
                 .and_then(|()| std::fs::write(&path, bytes))
                 .expect("a test can write its files");
         }
+
         options.write_config(home.path(), address.port());
         let manager = options.is_managed.then(|| Manager::new(home.path()));
         let process = options.run_under(home.path(), manager.as_ref(), Kept::default());
@@ -215,8 +215,8 @@ impl Server {
     }
 
     /// Replaces [`Options::wrapper`] from the next start on.
-    pub fn wrap(&mut self, words: &[&str]) {
-        self.options.wrapper = words.iter().copied().map(str::to_owned).collect();
+    pub fn wrap(&mut self, argv: &[&str]) {
+        self.options.wrapper = argv.iter().copied().map(str::to_owned).collect();
     }
 
     /// Starts it again on the same directory and port, and does not wait until it serves.
@@ -225,9 +225,9 @@ impl Server {
         self.respawn_with(self.take_kept());
     }
 
-    fn respawn_with(&mut self, kept: Kept) {
+    fn respawn_with(&mut self, stored: Kept) {
         self.options.write_config(self.home(), self.address.port());
-        self.process = self.options.run_under(self.home(), self.manager.as_ref(), kept);
+        self.process = self.options.run_under(self.home(), self.manager.as_ref(), stored);
     }
 
     /// As [`Server::respawn`], with the files of settings as the server left them.
@@ -242,9 +242,9 @@ impl Server {
     }
 
     /// As [`Server::restart`], with what a service manager passes.
-    pub fn restart_with(&mut self, kept: Kept) {
+    pub fn restart_with(&mut self, stored: Kept) {
         self.kill();
-        self.respawn_with(kept);
+        self.respawn_with(stored);
         assert_eq!(self.wait_started(), Ok(()), "the server did not start again");
     }
 
@@ -316,21 +316,24 @@ impl Server {
 }
 
 /// The command that runs a server on a configuration file.
-fn command(options: &Options, config: &Path, manager: Option<&Manager>, kept: Kept) -> Command {
+fn command(options: &Options, config: &Path, manager: Option<&Manager>, stored: Kept) -> Command {
     let mut command = match options.kind {
         Kind::Ours | Kind::Earlier(_) => {
-            let mut words = Vec::from_iter(options.wrapper.iter().map(PathBuf::from));
-            words.push(match options.kind {
+            let mut argv = Vec::from_iter(options.wrapper.iter().map(PathBuf::from));
+            argv.push(match options.kind {
                 Kind::Earlier(commit) => earlier_binary(commit),
                 _ => our_binary(),
             });
             let mut command = match manager {
-                Some(manager) => manager.command(&words[0], kept),
-                None => process::command(&words[0]),
+                Some(manager) => manager.command(&argv[0], stored),
+                None => process::command(&argv[0]),
             };
-            command.args(&words[1..]).arg("--config").arg(config);
-            let flags: Vec<String> =
-                options.properties.iter().map(|(k, v)| format!("-D{k}={v}")).collect();
+            command.args(&argv[1..]).arg("--config").arg(config);
+            let flags: Vec<String> = options
+                .properties
+                .iter()
+                .map(|(name, value)| format!("-D{name}={value}"))
+                .collect();
             command.env("JVMFLAGS", flags.join(" "));
             command
         }
@@ -340,11 +343,12 @@ fn command(options: &Options, config: &Path, manager: Option<&Manager>, kept: Ke
             command.arg(format!("-Xmx{}m", options.heap_mb));
             command.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
             command.args(tools::class_archive(release));
-            command.arg(format!("-Dlog4j2.configurationFile={}", log_settings(config)));
+            command.arg(format!("-Dlog4j2.configurationFile={}", write_log4j_config(config)));
             command.arg("-Dzookeeper.admin.enableServer=false");
             // Without this, 3.4 needs log4j 1.
             command.arg("-Dzookeeper.jmx.log4j.disable=true");
-            command.args(options.properties.iter().map(|(k, v)| format!("-D{k}={v}")));
+            command
+                .args(options.properties.iter().map(|(name, value)| format!("-D{name}={value}")));
             command.arg("-cp").arg(class_path);
             command.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(config);
             command
@@ -355,7 +359,7 @@ fn command(options: &Options, config: &Path, manager: Option<&Manager>, kept: Ke
 }
 
 /// Writes settings that make an Apache server log from INFO up; returns their path.
-fn log_settings(config: &Path) -> String {
+fn write_log4j_config(config: &Path) -> String {
     const TEXT: &str = r#"<Configuration status="WARN"><Appenders><Console name="C">
 <PatternLayout pattern="%d{ISO8601} %-5p [%t:%C{1}@%L] - %m%n"/></Console></Appenders>
 <Loggers><Root level="INFO"><AppenderRef ref="C"/></Root></Loggers></Configuration>

@@ -36,13 +36,13 @@ pub fn class_path(release: Release) -> String {
         Release::Debian38 => format!("{}:{DEBIAN_LOG_JAR}", installed(DEBIAN_JAR).display()),
         Release::Apache39 => format!("{}/*", installed(peer_root().join("zk39")).display()),
         Release::Older(name) => {
-            let own = installed(peer_root().join("zk-older").join(name));
+            let release_dir = installed(peer_root().join("zk-older").join(name));
             let jars =
                 std::fs::read_dir(installed(peer_root().join("zk39"))).expect("a folder").flatten();
             let libraries =
                 jars.filter(|jar| !jar.file_name().to_string_lossy().starts_with("zookeeper"));
-            libraries.fold(format!("{}/*", own.display()), |all, jar| {
-                format!("{all}:{}", jar.path().display())
+            libraries.fold(format!("{}/*", release_dir.display()), |class_path, jar| {
+                format!("{class_path}:{}", jar.path().display())
             })
         }
     }
@@ -51,15 +51,15 @@ pub fn class_path(release: Release) -> String {
 /// Has Java map the classes of a release instead of loading them, where `tests/setup.sh` has stored them.
 pub fn class_archive(release: Release) -> Option<String> {
     let archive = peer_root().join("zk39.jsa");
-    let fits = release == Release::Apache39 && archive.exists();
-    fits.then(|| format!("-XX:SharedArchiveFile={}", archive.display()))
+    let is_available = release == Release::Apache39 && archive.exists();
+    is_available.then(|| format!("-XX:SharedArchiveFile={}", archive.display()))
 }
 
 /// The first executable of that name on the path, or in `/usr/sbin`, which not every user's path has.
 pub fn which(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
-    folders.map(|folder| folder.join(name)).find(|file| file.is_file())
+    let dirs = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
+    dirs.map(|dir| dir.join(name)).find(|file| file.is_file())
 }
 
 /// A program that the test cannot do without.

@@ -13,7 +13,7 @@ use zk_secure::store;
 use zk_secure::tls::{Client, Names, Settings, TlsStream};
 
 /// Time between two looks at a connection on which nothing happens.
-const PAUSE: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// The port.
 #[derive(Debug)]
@@ -23,16 +23,17 @@ pub struct Tunnel {
 }
 
 /// What a client of TLS is made of: the CA that it trusts, and its own certificate, if it has one.
-pub fn settings(trusted: &Path, own: Option<&Path>) -> Settings {
+pub fn settings(trusted: &Path, key_store: Option<&Path>) -> Settings {
     let read = |path: &Path| std::fs::read(path).expect("a test has written it");
     let mut settings = Settings {
         trusted: store::trusted(&read(trusted), "").expect("a trust store").value,
         names: Names::Checked,
         ..Settings::default()
     };
-    if let Some(own) = own {
-        let identity = store::identity(&read(own), "").expect("a key store").value;
-        (settings.chain, settings.key) = (identity.chain, Some(identity.key));
+    if let Some(key_store) = key_store {
+        let identity = store::identity(&read(key_store), "").expect("a key store").value;
+        settings.chain = identity.chain;
+        settings.key = Some(identity.key);
     }
     settings
 }
@@ -44,15 +45,19 @@ impl Tunnel {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("it is bound");
         let errors = Arc::new(Mutex::new(Vec::new()));
-        let told = Arc::clone(&errors);
+        let shared_errors = Arc::clone(&errors);
+
         // It ends with the process: a test has no more than a few of them.
         std::thread::spawn(move || {
             for plain in listener.incoming().map_while(Result::ok) {
-                let sealed = client.open("localhost").expect("a name");
-                let told = Arc::clone(&told);
+                let tls = client.open("localhost").expect("a name");
+                let shared_errors = Arc::clone(&shared_errors);
                 std::thread::spawn(move || {
-                    if let Err(error) = carry(&plain, server, sealed) {
-                        told.lock().expect("no thread panics with it").push(error.to_string());
+                    if let Err(error) = relay(&plain, server, tls) {
+                        shared_errors
+                            .lock()
+                            .expect("no thread panics with it")
+                            .push(error.to_string());
                     }
                     let _ = plain.shutdown(Shutdown::Both);
                 });
@@ -73,46 +78,53 @@ impl Tunnel {
 }
 
 /// Carries bytes both ways until one side ends.
-fn carry(plain: &TcpStream, server: SocketAddr, mut sealed: TlsStream) -> io::Result<()> {
-    let mut secure = TcpStream::connect(server)?;
-    for stream in [plain, &secure] {
+fn relay(plain: &TcpStream, server: SocketAddr, mut tls: TlsStream) -> io::Result<()> {
+    let mut upstream = TcpStream::connect(server)?;
+    for stream in [plain, &upstream] {
         stream.set_nodelay(true)?;
         stream.set_nonblocking(true)?;
     }
-    let (mut up, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
-    let mut ended = false;
+
+    let mut outgoing = Vec::new();
+    let mut buffer = vec![0; 64 << 10];
+    let mut client_closed = false;
     loop {
-        let mut quiet = true;
-        if let Some(count) = waits(sealed.read(&mut secure, &mut buffer))? {
+        let mut is_idle = true;
+        if let Some(count) = ignore_would_block(tls.read(&mut upstream, &mut buffer))? {
             if count == 0 {
                 return Ok(());
             }
-            quiet = false;
+            is_idle = false;
             write_all(plain, &buffer[..count])?;
         }
-        if up.is_empty()
-            && !ended
-            && let Some(count) = waits((&*plain).read(&mut buffer))?
+
+        if outgoing.is_empty()
+            && !client_closed
+            && let Some(count) = ignore_would_block((&*plain).read(&mut buffer))?
         {
-            ended = count == 0;
-            up.extend_from_slice(&buffer[..count]);
+            client_closed = count == 0;
+            outgoing.extend_from_slice(&buffer[..count]);
         }
-        if let Some(count) = waits(sealed.write(&mut secure, &up))?.filter(|count| *count > 0) {
-            quiet = false;
-            up.drain(..count);
+
+        if let Some(count) =
+            ignore_would_block(tls.write(&mut upstream, &outgoing))?.filter(|count| *count > 0)
+        {
+            is_idle = false;
+            outgoing.drain(..count);
         }
-        if ended && up.is_empty() && sealed.is_open() {
-            sealed.end();
-            return sealed.flush(&mut secure);
+
+        if client_closed && outgoing.is_empty() && tls.is_open() {
+            tls.end();
+            return tls.flush(&mut upstream);
         }
-        waits(sealed.flush(&mut secure))?;
-        if quiet {
-            std::thread::sleep(PAUSE);
+        ignore_would_block(tls.flush(&mut upstream))?;
+        if is_idle {
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
 
-fn waits<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+fn ignore_would_block<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
@@ -120,11 +132,11 @@ fn waits<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-fn write_all(mut to: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
+fn write_all(mut stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
-        match waits(to.write(bytes))? {
+        match ignore_would_block(stream.write(bytes))? {
             Some(count) => bytes = &bytes[count..],
-            None => std::thread::sleep(PAUSE),
+            None => std::thread::sleep(POLL_INTERVAL),
         }
     }
     Ok(())

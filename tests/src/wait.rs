@@ -11,12 +11,12 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Polls until there is a value; `None` if a poll that began after `limit` has found none.
 pub fn within<T>(limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
-        let waited = begun.elapsed();
-        let found = poll();
-        if found.is_some() || waited > limit {
-            return found;
+        let waited = started.elapsed();
+        let result = poll();
+        if result.is_some() || waited > limit {
+            return result;
         }
         // Late by a few percent at most, so that measurements can use it too.
         std::thread::sleep((waited / 32).clamp(PAUSE_MIN, PAUSE_MAX));
@@ -25,15 +25,17 @@ pub fn within<T>(limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Option
 
 /// Polls until there is a value, and panics at the deadline.
 #[track_caller]
-pub fn value<T>(what: &str, poll: impl FnMut() -> Option<T>) -> T {
-    let Some(found) = within(DEADLINE, poll) else { panic!("not within {DEADLINE:?}: {what}") };
-    found
+pub fn value<T>(description: &str, poll: impl FnMut() -> Option<T>) -> T {
+    let Some(result) = within(DEADLINE, poll) else {
+        panic!("not within {DEADLINE:?}: {description}")
+    };
+    result
 }
 
 /// Polls until a condition holds, and panics at the deadline.
 #[track_caller]
-pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    value(what, || holds().then_some(()));
+pub fn until(description: &str, mut condition: impl FnMut() -> bool) {
+    value(description, || condition().then_some(()));
 }
 
 /// Waits until a process ends. After `limit` it is killed, and the result is `None`.

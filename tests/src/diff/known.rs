@@ -52,7 +52,9 @@ pub const TABLE: &[Known] = &[
             match conn.receive_or_end() {
                 None => "closed".to_owned(),
                 Some(reply) if reply.header.code.0 == 0 => "accepted".to_owned(),
-                Some(reply) => format!("{}, then {}", reply.header.code, state(&mut conn)),
+                Some(reply) => {
+                    format!("{}, then {}", reply.header.code, connection_state(&mut conn))
+                }
             }
         },
     },
@@ -104,11 +106,11 @@ fn one_request(server: &Server, op: Op, record: &[u8]) -> String {
     conn.send(op, record);
     match conn.receive_or_end() {
         None => "closed".to_owned(),
-        Some(reply) => format!("{}, then {}", reply.header.code, state(&mut conn)),
+        Some(reply) => format!("{}, then {}", reply.header.code, connection_state(&mut conn)),
     }
 }
 
-fn state(conn: &mut Conn) -> &'static str {
+fn connection_state(conn: &mut Conn) -> &'static str {
     conn.send(Op::PING, &[]);
     if conn.receive_or_end().is_some() { "open" } else { "closed" }
 }
@@ -116,19 +118,19 @@ fn state(conn: &mut Conn) -> &'static str {
 /// Compares both sides with the table. The list has the deviations
 /// from the table.
 pub fn check(apache: Kind, ours: Kind) -> Vec<String> {
-    let mut faults = Vec::new();
+    let mut mismatches = Vec::new();
     let mode = Mode { enforce_quota: true, pipeline_max: 1 };
-    for (kind, apache) in [(apache, true), (ours, false)] {
+    for (kind, is_zookeeper) in [(apache, true), (ours, false)] {
         let server = Server::start(options(kind, mode));
         for known in TABLE {
-            let Some(expected) = (if apache { known.of_apache } else { Some(known.ours) }) else {
-                continue;
-            };
-            let seen = (known.probe)(&server);
-            if seen != expected {
-                faults.push(format!("{} on {kind:?}: {expected:?} due, {seen:?} seen", known.name));
+            let expected = if is_zookeeper { known.of_apache } else { Some(known.ours) };
+            let Some(expected) = expected else { continue };
+            let actual = (known.probe)(&server);
+            if actual != expected {
+                mismatches
+                    .push(format!("{} on {kind:?}: {expected:?} due, {actual:?} seen", known.name));
             }
         }
     }
-    faults
+    mismatches
 }

@@ -66,16 +66,16 @@ impl Lane {
     /// Sends requests, followed by a ping.
     pub fn send(&mut self, slot: usize, requests: &[Request]) {
         let mut bytes = Vec::new();
-        for r in requests {
-            bytes.extend_from_slice(&framed(&request(r.xid, r.op, &r.record)));
+        for planned in requests {
+            bytes.extend_from_slice(&framed(&request(planned.xid, planned.op, &planned.record)));
         }
         bytes.extend_from_slice(&framed(&request(-2, Op::PING, &[])));
         self.raw(slot).send(&bytes);
     }
 
     /// Sends one request, without a ping.
-    pub fn send_alone(&mut self, slot: usize, r: &Request) {
-        self.raw(slot).send_request(r.xid, r.op, &r.record);
+    pub fn send_alone(&mut self, slot: usize, request: &Request) {
+        self.raw(slot).send_request(request.xid, request.op, &request.record);
     }
 
     fn raw(&mut self, slot: usize) -> &mut Raw {
@@ -85,143 +85,149 @@ impl Lane {
     /// Reads until the ping after the requests is answered, or the connection ends. `unordered`
     /// when a session ends in this step: its ephemerals go in any order, all under one zxid.
     pub fn collect(&mut self, slot: usize, requests: &[Request], unordered: bool) -> Said {
-        let mut pongs = 1 + requests.iter().filter(|r| r.op == Op::PING).count();
-        let mut asked = requests.iter().filter(|r| r.op != Op::PING).map(|r| r.op);
-        let mut said = Said::default();
-        let mut run: (i64, usize) = (0, 0);
+        let mut pongs = 1 + requests.iter().filter(|request| request.op == Op::PING).count();
+        let mut pending_ops =
+            requests.iter().filter(|request| request.op != Op::PING).map(|request| request.op);
+        let mut responses = Said::default();
+        let mut group_zxid = 0;
+        let mut group_start = 0;
         while pongs > 0 {
-            let Some(reply) = self.next(slot, &mut said) else { break };
+            let Some(reply) = self.next(slot, &mut responses) else { break };
             let op = match reply.header.xid {
                 -1 => None,
                 -2 => {
                     pongs -= 1;
                     Some(Op::PING)
                 }
-                _ => asked.next(),
+                _ => pending_ops.next(),
             };
-            self.note(op, &reply, &mut said);
-            if op.is_some() || !unordered || run.0 != reply.header.zxid.0 {
-                run = (reply.header.zxid.0, said.lines.len() - 1);
+            self.record_reply(op, &reply, &mut responses);
+            if op.is_some() || !unordered || group_zxid != reply.header.zxid.0 {
+                group_zxid = reply.header.zxid.0;
+                group_start = responses.lines.len() - 1;
             }
-            said.lines[run.1..].sort();
+            responses.lines[group_start..].sort();
         }
-        said
+        responses
     }
 
     /// Reads the answer to a request that was sent alone; then the end of the connection where the
     /// answer announces it, else the answer to another ping.
-    pub fn collect_alone(&mut self, slot: usize, r: &Request) -> Said {
-        let mut said = Said::default();
-        let mut last = 0;
-        while let Some(reply) = self.next(slot, &mut said) {
-            let op = (reply.header.xid != -1).then_some(r.op);
-            self.note(op, &reply, &mut said);
-            last = reply.header.code.0;
+    pub fn collect_alone(&mut self, slot: usize, request: &Request) -> Said {
+        let mut responses = Said::default();
+        let mut last_code = 0;
+        while let Some(reply) = self.next(slot, &mut responses) {
+            let op = (reply.header.xid != -1).then_some(request.op);
+            self.record_reply(op, &reply, &mut responses);
+            last_code = reply.header.code.0;
             if op.is_some() {
                 break;
             }
         }
-        if r.op == Op::CLOSE_SESSION {
-            said.lines.sort();
+        if request.op == Op::CLOSE_SESSION {
+            responses.lines.sort();
         }
+
         if self.slots[slot].raw.is_some() {
-            if last == 0 && r.op != Op::CLOSE_SESSION {
+            if last_code == 0 && request.op != Op::CLOSE_SESSION {
                 self.send(slot, &[]);
                 let rest = self.collect(slot, &[], false);
-                said.lines.extend(rest.lines);
-            } else if let Some(reply) = self.next(slot, &mut said) {
-                self.note(Some(r.op), &reply, &mut said);
+                responses.lines.extend(rest.lines);
+            } else if let Some(reply) = self.next(slot, &mut responses) {
+                self.record_reply(Some(request.op), &reply, &mut responses);
             }
         }
-        if r.op == Op::CLOSE_SESSION {
+        if request.op == Op::CLOSE_SESSION {
             self.slots[slot] = Slot::default();
         }
-        said
+        responses
     }
 
     /// The next frame; the end of the connection becomes a line.
-    fn next(&mut self, slot: usize, said: &mut Said) -> Option<Reply> {
+    fn next(&mut self, slot: usize, responses: &mut Said) -> Option<Reply> {
         match self.raw(slot).frame_within(DEADLINE) {
             Ok(Some(frame)) => Some(Reply::parse(&frame)),
-            ended => {
-                let line = if ended.is_ok() { CLOSED } else { SILENT };
-                said.lines.push(line.to_owned());
+            result => {
+                let line = if result.is_ok() { CLOSED } else { SILENT };
+                responses.lines.push(line.to_owned());
                 self.slots[slot].raw = None;
                 None
             }
         }
     }
 
-    fn note(&mut self, op: Option<Op>, reply: &Reply, said: &mut Said) {
-        said.zxid = said.zxid.max(reply.header.zxid.0);
+    fn record_reply(&mut self, op: Option<Op>, reply: &Reply, responses: &mut Said) {
+        responses.zxid = responses.zxid.max(reply.header.zxid.0);
         if let (Some(Op::CREATE | Op::CREATE2), 0) = (op, reply.header.code.0)
             && let Ok(Some(path)) = Reader::new(&reply.record).buffer("path")
         {
-            said.created.push(path.to_vec());
+            responses.created.push(path.to_vec());
         }
-        said.lines.push(self.names.reply(op, reply));
+        responses.lines.push(self.names.reply(op, reply));
     }
 
     /// Connects and sends a handshake. A connection that the slot has is left open until
     /// [`Lane::shaken`].
-    pub fn shake(&mut self, slot: usize, how: &Handshake) -> Raw {
+    pub fn shake(&mut self, slot: usize, handshake: &Handshake) -> Raw {
         let mut raw = Raw::open(self.server.address());
-        let own = self.slots[slot].session.as_ref();
-        let (id, right) = match (how.whom, own) {
+        let existing = self.slots[slot].session.as_ref();
+        let (id, correct_password) = match (handshake.whom, existing) {
             (Whom::Own, Some(session)) => (session.session_id, session.password.clone()),
             (Whom::Unknown, _) => (0x7777, session_password(0x7777).to_vec()),
             _ => (0, vec![0; 16]),
         };
-        let password = match how.password {
-            Password::Right => Some(right.as_slice()),
+        let password = match handshake.password {
+            Password::Right => Some(correct_password.as_slice()),
             Password::Wrong => Some(&[0x5a; 16][..]),
             Password::Null => None,
             Password::Short => Some(&[1, 2, 3][..]),
         };
+
         let mut body = Vec::new();
         ConnectRequest {
-            protocol_version: how.version,
-            last_zxid_seen: how.last_zxid,
-            timeout_ms: how.timeout_ms,
+            protocol_version: handshake.version,
+            last_zxid_seen: handshake.last_zxid,
+            timeout_ms: handshake.timeout_ms,
             session_id: id,
             password,
-            read_only: how.read_only,
+            read_only: handshake.read_only,
         }
         .encode(&mut body);
-        body.truncate(body.len() - how.cut.min(body.len()));
+        body.truncate(body.len() - handshake.cut.min(body.len()));
         raw.send_frame(&body);
         raw
     }
 
     /// Reads the answer to a handshake, and what becomes of the slot's older connection.
-    pub fn shaken(&mut self, slot: usize, how: &Handshake, mut raw: Raw) -> Said {
-        let mut said = Said::default();
+    pub fn shaken(&mut self, slot: usize, handshake: &Handshake, mut raw: Raw) -> Said {
+        let mut responses = Said::default();
         let response = match raw.frame_within(DEADLINE) {
             Ok(Some(frame)) => ConnectResponse::decode(&mut Reader::new(&frame)).ok(),
             Ok(None) => None,
             Err(_) => {
-                said.lines.push(SILENT.to_owned());
-                return said;
+                responses.lines.push(SILENT.to_owned());
+                return responses;
             }
         };
         let Some(response) = response else {
-            said.lines.push(CLOSED.to_owned());
-            return said;
+            responses.lines.push(CLOSED.to_owned());
+            return responses;
         };
-        said.lines.push(self.names.connected(&response));
+
+        responses.lines.push(self.names.connected(&response));
         if response.session_id == 0 {
-            let ended = raw.frame_within(DEADLINE);
-            said.lines.push(if ended == Ok(None) { CLOSED } else { SILENT }.to_owned());
+            let result = raw.frame_within(DEADLINE);
+            responses.lines.push(if result == Ok(None) { CLOSED } else { SILENT }.to_owned());
         }
-        if how.whom == Whom::Own
+        if handshake.whom == Whom::Own
             && let Some(mut old) = self.slots[slot].raw.take()
         {
-            let ended = old.frame_within(DEADLINE);
-            said.lines.push(format!("older connection ended: {}", ended == Ok(None)));
+            let result = old.frame_within(DEADLINE);
+            responses.lines.push(format!("older connection ended: {}", result == Ok(None)));
         }
         if response.session_id != 0 {
             self.slots[slot] = Slot { session: Some(response), raw: Some(raw) };
         }
-        said
+        responses
     }
 }

@@ -74,7 +74,7 @@ pub fn is_alone(op: Op) -> bool {
         || matches!(op, Op::NOTIFICATION | Op::ERROR)
 }
 
-fn alone(rng: &mut Rng, seen: &Seen) -> (Op, Vec<u8>) {
+fn unpipelined_request(rng: &mut Rng, seen: &Seen) -> (Op, Vec<u8>) {
     let mut record = Vec::new();
     let op = match rng.below(20) {
         0..=11 => {
@@ -129,23 +129,23 @@ const OPS: &[(u32, Op)] = &[
 
 /// The next requests of a session.
 pub fn batch(rng: &mut Rng, seen: &Seen, mode: Mode, next_xid: &mut i32) -> Vec<Request> {
-    let solo = rng.one_in(14);
-    let count = if solo { 1 } else { 1 + rng.below(mode.pipeline_max) };
+    let is_unpipelined = rng.one_in(14);
+    let count = if is_unpipelined { 1 } else { 1 + rng.below(mode.pipeline_max) };
     let mut requests = Vec::with_capacity(count);
     while requests.len() < count {
-        let (op, record) = match solo {
-            true => alone(rng, seen),
-            false => {
-                let op = *rng.weighted(OPS);
-                let mut record = Vec::new();
-                put(rng, seen, op, &mut record);
-                garble(rng, op, &mut record);
-                (op, record)
-            }
+        let (op, record) = if is_unpipelined {
+            unpipelined_request(rng, seen)
+        } else {
+            let op = *rng.weighted(OPS);
+            let mut record = Vec::new();
+            put_record(rng, seen, op, &mut record);
+            garble(rng, op, &mut record);
+            (op, record)
         };
-        if breaks_java(op, &record) {
+        if breaks_zookeeper(op, &record) {
             continue;
         }
+
         let xid = match op {
             Op::AUTH if !rng.one_in(8) => -4,
             Op::SET_WATCHES | Op::SET_WATCHES2 if !rng.one_in(8) => -8,
@@ -189,8 +189,8 @@ fn garble(rng: &mut Rng, op: Op, record: &mut Vec<u8>) {
     }
     match rng.below(50) {
         0 => {
-            let kept = rng.below(record.len() + 1);
-            record.truncate(kept);
+            let length = rng.below(record.len() + 1);
+            record.truncate(length);
         }
         1 => {
             let count = 1 + rng.below(9);
@@ -201,15 +201,15 @@ fn garble(rng: &mut Rng, op: Op, record: &mut Vec<u8>) {
             *record = rng.bytes(count);
         }
         3 if record.len() >= 4 => {
-            let at = rng.below(record.len() - 3);
-            let odd: [[u8; 4]; 4] = [[0xff; 4], [0xff, 0xff, 0xff, 0xfe], [0x7f; 4], [0; 4]];
-            record[at..at + 4].copy_from_slice(&odd[rng.below(odd.len())]);
+            let offset = rng.below(record.len() - 3);
+            let unusual: [[u8; 4]; 4] = [[0xff; 4], [0xff, 0xff, 0xff, 0xfe], [0x7f; 4], [0; 4]];
+            record[offset..offset + 4].copy_from_slice(&unusual[rng.below(unusual.len())]);
         }
         _ => {}
     }
 }
 
-fn put(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
+fn put_record(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
     match op {
         Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => {
             put_create(rng, seen, op, out);
@@ -234,14 +234,15 @@ fn put(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
         Op::MULTI | Op::MULTI_READ => put_multi(rng, seen, op, out),
         Op::CHECK_WATCHES | Op::REMOVE_WATCHES | Op::ADD_WATCH => {
             out.put_buffer(value::path(rng, seen).as_deref());
-            let good = if op == Op::ADD_WATCH { 2 } else { 6 };
-            let odd = *rng.pick(&[-1, 2, 6, 7, i32::MIN]);
-            out.put_int(if rng.one_in(12) { odd } else { rng.below(good) as i32 });
+            let mode_count = if op == Op::ADD_WATCH { 2 } else { 6 };
+            let unusual = *rng.pick(&[-1, 2, 6, 7, i32::MIN]);
+            out.put_int(if rng.one_in(12) { unusual } else { rng.below(mode_count) as i32 });
         }
         Op::SET_WATCHES | Op::SET_WATCHES2 => {
             let recent = seen.zxid - rng.below(40) as i64;
             out.put_long(*rng.pick(&[0, -1, recent, recent, recent, i64::MAX]));
-            for _ in 0..if op == Op::SET_WATCHES { 3 } else { 5 } {
+            let list_count = if op == Op::SET_WATCHES { 3 } else { 5 };
+            for _ in 0..list_count {
                 value::put_paths(rng, out);
             }
         }
@@ -255,19 +256,18 @@ fn put(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
     }
 }
 
-fn quota_limits(path: &Option<Vec<u8>>) -> bool {
+fn is_quota_limits_path(path: &Option<Vec<u8>>) -> bool {
     path.as_ref().is_some_and(|path| path.ends_with(b"/zookeeper_limits"))
 }
 
 fn put_create(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
     let path = value::path(rng, seen);
-    let data = match quota_limits(&path) {
-        true => Some(value::quota_text(rng)),
-        false => value::data(rng),
-    };
+    let data =
+        if is_quota_limits_path(&path) { Some(value::quota_text(rng)) } else { value::data(rng) };
     out.put_buffer(path.as_deref());
     out.put_buffer(data.as_deref());
     value::put_acl(rng, out);
+
     let flags = match op {
         Op::CREATE_TTL => *rng.weighted(&[(10, 5), (6, 6), (1, 0), (1, 3), (1, 4), (1, 7)]),
         Op::CREATE_CONTAINER => *rng.weighted(&[(10, 4), (1, 0), (1, 1), (1, 2), (1, 5), (1, 9)]),
@@ -299,10 +299,8 @@ fn put_create(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
 
 fn put_set_data(rng: &mut Rng, seen: &Seen, out: &mut Vec<u8>) {
     let path = value::path(rng, seen);
-    let data = match quota_limits(&path) {
-        true => Some(value::quota_text(rng)),
-        false => value::data(rng),
-    };
+    let data =
+        if is_quota_limits_path(&path) { Some(value::quota_text(rng)) } else { value::data(rng) };
     out.put_buffer(path.as_deref());
     out.put_buffer(data.as_deref());
     out.put_int(value::version(rng));
@@ -319,16 +317,16 @@ fn put_multi(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
         (4, Op::CHECK),
     ];
     const READS: &[(u32, Op)] = &[(3, Op::GET_DATA), (2, Op::GET_CHILDREN)];
-    const ODD: &[Op] = &[Op::GET_DATA, Op::EXISTS, Op::SET_ACL, Op(-1), Op(0), Op::MULTI];
+    const UNSUPPORTED: &[Op] = &[Op::GET_DATA, Op::EXISTS, Op::SET_ACL, Op(-1), Op(0), Op::MULTI];
     for _ in 0..rng.below(5) {
         let sub = match op {
-            _ if rng.one_in(60) => *rng.pick(ODD),
+            _ if rng.one_in(60) => *rng.pick(UNSUPPORTED),
             Op::MULTI => *rng.weighted(WRITES),
             _ => *rng.weighted(READS),
         };
         let code = if rng.one_in(20) { 3 } else { -1 };
         encode_header(out, sub.0, false, code);
-        put(rng, seen, sub, out);
+        put_record(rng, seen, sub, out);
     }
     if !rng.one_in(40) {
         encode_end(out);
@@ -336,37 +334,40 @@ fn put_multi(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
 }
 
 /// Requests that leave an Apache server unusable, or that need a probe of their own (see `known`).
-fn breaks_java(op: Op, record: &[u8]) -> bool {
+fn breaks_zookeeper(op: Op, record: &[u8]) -> bool {
     let mut reader = Reader::new(record);
     match op {
         // A create of the TTL kind without a TTL passes the checks and kills the server's apply.
         Op::CREATE_TTL => CreateRequest::decode_ttl(&mut reader).is_ok_and(|create| {
-            create.ttl_ms < 0 || quota_breaks(create.path.as_deref().unwrap_or(""), create.data)
+            create.ttl_ms < 0
+                || is_unsafe_quota_write(create.path.as_deref().unwrap_or(""), create.data)
         }),
         Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER => CreateRequest::decode(&mut reader)
-            .is_ok_and(|c| quota_breaks(c.path.as_deref().unwrap_or(""), c.data)),
+            .is_ok_and(|create| {
+                is_unsafe_quota_write(create.path.as_deref().unwrap_or(""), create.data)
+            }),
         Op::SET_DATA => SetDataRequest::decode(&mut reader)
-            .is_ok_and(|set| quota_breaks(set.path.as_deref().unwrap_or(""), set.data)),
-        Op::MULTI => sub_records(record).any(|(op, record)| breaks_java(op, record)),
+            .is_ok_and(|set| is_unsafe_quota_write(set.path.as_deref().unwrap_or(""), set.data)),
+        Op::MULTI => sub_records(record).any(|(op, record)| breaks_zookeeper(op, record)),
         _ => false,
     }
 }
 
 /// Every place of a multi at which a record may begin, read as leniently as it goes.
 fn sub_records(record: &[u8]) -> impl Iterator<Item = (Op, &[u8])> {
-    record.windows(9).enumerate().filter_map(|(at, header)| {
+    record.windows(9).enumerate().filter_map(|(offset, header)| {
         let op = i32::from_be_bytes(header[..4].try_into().expect("four bytes"));
         let op = Op(op);
-        let writes = matches!(
+        let is_write = matches!(
             op,
             Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL | Op::SET_DATA
         );
-        writes.then_some((op, &record[at + 9..]))
+        is_write.then_some((op, &record[offset + 9..]))
     })
 }
 
 /// Texts of quota nodes that Java's parser throws on while it applies a transaction.
-fn quota_breaks(path: &str, data: Option<&[u8]>) -> bool {
+fn is_unsafe_quota_write(path: &str, data: Option<&[u8]>) -> bool {
     if path.ends_with("zookeeper_stats") {
         return true;
     }
@@ -375,9 +376,10 @@ fn quota_breaks(path: &str, data: Option<&[u8]>) -> bool {
 
 /// A handshake for a slot that has a session or has none.
 pub fn handshake(rng: &mut Rng, seen: &Seen, has_session: bool) -> Handshake {
-    let whom = match has_session {
-        true => *rng.weighted(&[(10, Whom::Own), (1, Whom::Unknown)]),
-        false => *rng.weighted(&[(20, Whom::New), (1, Whom::Unknown)]),
+    let whom = if has_session {
+        *rng.weighted(&[(10, Whom::Own), (1, Whom::Unknown)])
+    } else {
+        *rng.weighted(&[(20, Whom::New), (1, Whom::Unknown)])
     };
     let password = match whom {
         Whom::Own => *rng.weighted(&[

@@ -14,7 +14,7 @@ use crate::server::{Kind, Options, Server};
 /// Sessions side by side.
 const SLOTS: usize = 6;
 /// Steps of history shown with a difference.
-const HISTORY: usize = 12;
+const CONTEXT_STEPS: usize = 12;
 
 /// Many requests in flight, quotas that only warn.
 pub const PIPELINE: Mode = Mode { enforce_quota: false, pipeline_max: 12 };
@@ -100,7 +100,7 @@ struct Pair {
     next_xid: i32,
     reference: Lane,
     subject: Lane,
-    history: VecDeque<String>,
+    recent_steps: VecDeque<String>,
     steps: u64,
 }
 
@@ -119,7 +119,7 @@ impl Pair {
             next_xid: 0,
             reference: Lane::new(reference, SLOTS),
             subject: Lane::new(subject, SLOTS),
-            history: VecDeque::new(),
+            recent_steps: VecDeque::new(),
             steps: 0,
         }
     }
@@ -131,7 +131,7 @@ impl Pair {
             let slot = self.rng.below(SLOTS);
             let live = self.reference.live(slot);
             let before = outcome.requests;
-            let found = match self.rng.below(100) {
+            let difference = match self.rng.below(100) {
                 0 if live => {
                     self.remember(format!("[{slot}] hangs up"));
                     self.reference.hang_up(slot);
@@ -143,128 +143,144 @@ impl Pair {
                 _ => self.handshake(slot, outcome),
             };
             sent += outcome.requests - before;
-            if found.is_some() {
-                return found;
+            if difference.is_some() {
+                return difference;
             }
         }
         None
     }
 
     fn handshake(&mut self, slot: usize, outcome: &mut Outcome) -> Option<(String, String)> {
-        let has = self.reference.has_session(slot);
-        let how = plan::handshake(&mut self.rng, &self.seen, has);
-        self.remember(format!("[{slot}] {how:?}"));
-        let said = self.shake(slot, &how);
+        let has_session = self.reference.has_session(slot);
+        let handshake = plan::handshake(&mut self.rng, &self.seen, has_session);
+        self.remember(format!("[{slot}] {handshake:?}"));
+        let responses = self.shake(slot, &handshake);
         outcome.requests += 1;
-        self.verify(vec![said], &[], "handshake", outcome)
+        self.verify(vec![responses], &[], "handshake", outcome)
     }
 
-    fn shake(&mut self, slot: usize, how: &Handshake) -> Both {
-        let raw = self.reference.shake(slot, how);
-        let left = self.reference.shaken(slot, how, raw);
-        let raw = self.subject.shake(slot, how);
-        (slot, left, self.subject.shaken(slot, how, raw))
+    fn shake(&mut self, slot: usize, handshake: &Handshake) -> Both {
+        let raw = self.reference.shake(slot, handshake);
+        let left = self.reference.shaken(slot, handshake, raw);
+        let raw = self.subject.shake(slot, handshake);
+        (slot, left, self.subject.shaken(slot, handshake, raw))
     }
 
     fn requests(&mut self, slot: usize, outcome: &mut Outcome) -> Option<(String, String)> {
         let batch = plan::batch(&mut self.rng, &self.seen, self.mode, &mut self.next_xid);
-        for r in &batch {
-            self.remember(format!("[{slot}] {}", text::request(r.xid, r.op, &r.record)));
+        for request in &batch {
+            self.remember(format!(
+                "[{slot}] {}",
+                text::request(request.xid, request.op, &request.record)
+            ));
         }
         outcome.requests += batch.len() as u64;
-        let ends = batch.iter().any(|r| r.op == Op::CLOSE_SESSION);
-        let mut all = vec![match batch.as_slice() {
-            [one] if plan::is_alone(one.op) => self.exchange_alone(slot, one),
-            batch => self.exchange(slot, batch, ends),
+
+        let closes_session = batch.iter().any(|request| request.op == Op::CLOSE_SESSION);
+        let mut pairs = vec![match batch.as_slice() {
+            [request] if plan::is_alone(request.op) => self.exchange_alone(slot, request),
+            batch => self.exchange(slot, batch, closes_session),
         }];
         for other in (0..SLOTS).filter(|other| *other != slot) {
             if self.reference.live(other) && self.subject.live(other) {
-                all.push(self.exchange(other, &[], ends));
+                pairs.push(self.exchange(other, &[], closes_session));
             }
         }
-        let kind = batch.first().and_then(|r| r.op.name()).unwrap_or("unknown");
-        self.verify(all, &batch, kind, outcome)
+
+        let kind = batch.first().and_then(|request| request.op.name()).unwrap_or("unknown");
+        self.verify(pairs, &batch, kind, outcome)
     }
 
-    fn exchange(&mut self, slot: usize, batch: &[Request], ends: bool) -> Both {
+    fn exchange(&mut self, slot: usize, batch: &[Request], closes_session: bool) -> Both {
         self.reference.send(slot, batch);
         self.subject.send(slot, batch);
-        let left = self.reference.collect(slot, batch, ends);
-        (slot, left, self.subject.collect(slot, batch, ends))
+        let left = self.reference.collect(slot, batch, closes_session);
+        (slot, left, self.subject.collect(slot, batch, closes_session))
     }
 
-    fn exchange_alone(&mut self, slot: usize, one: &Request) -> Both {
-        self.reference.send_alone(slot, one);
-        self.subject.send_alone(slot, one);
-        let left = self.reference.collect_alone(slot, one);
-        (slot, left, self.subject.collect_alone(slot, one))
+    fn exchange_alone(&mut self, slot: usize, request: &Request) -> Both {
+        self.reference.send_alone(slot, request);
+        self.subject.send_alone(slot, request);
+        let left = self.reference.collect_alone(slot, request);
+        (slot, left, self.subject.collect_alone(slot, request))
     }
 
     fn remember(&mut self, line: String) {
         self.steps += 1;
-        if self.history.len() > HISTORY * 4 {
-            self.history.pop_front();
+        if self.recent_steps.len() > CONTEXT_STEPS * 4 {
+            self.recent_steps.pop_front();
         }
-        self.history.push_back(line);
+        self.recent_steps.push_back(line);
     }
 
     /// Compares; on a difference makes its transcript.
     fn verify(
         &mut self,
-        all: Vec<Both>,
+        pairs: Vec<Both>,
         batch: &[Request],
         kind: &str,
         outcome: &mut Outcome,
     ) -> Option<(String, String)> {
         let mut different = false;
-        for (_, left, right) in &all {
+        for (_, left, right) in &pairs {
             outcome.lines += left.lines.len() as u64;
             for line in &left.lines {
                 *outcome.coverage.entry(coverage_key(line)).or_default() += 1;
             }
             self.seen.zxid = self.seen.zxid.max(left.zxid);
-            left.created.iter().for_each(|path| self.seen.path(path));
+            for path in &left.created {
+                self.seen.path(path);
+            }
             // A server that is silent proves nothing, not even when both are.
             let silent = left.lines.last().is_some_and(|line| line == SILENT);
             different |= silent || left.lines != right.lines;
         }
+
         if !different {
             return None;
         }
-        let kind = signature(&all).unwrap_or_else(|| kind.to_owned());
-        Some((kind, self.transcript(&all, batch.len())))
+        let kind = signature(&pairs).unwrap_or_else(|| kind.to_owned());
+        Some((kind, self.transcript(&pairs, batch.len())))
     }
 
     /// The request whose answer is the first that differs.
-    fn request_of(&self, all: &[Both]) -> Option<&String> {
-        let (slot, left, right) = all.iter().find(|(_, l, r)| l.lines != r.lines)?;
-        let at = (0..).find(|at| left.lines.get(*at) != right.lines.get(*at))?;
-        let lines = left.lines[at.min(left.lines.len())..].iter();
-        let xid = lines.filter_map(|line| {
+    fn request_of(&self, pairs: &[Both]) -> Option<&String> {
+        let (slot, left, right) =
+            pairs.iter().find(|(_, left, right)| left.lines != right.lines)?;
+        let index = (0..).find(|index| left.lines.get(*index) != right.lines.get(*index))?;
+        let lines = left.lines[index.min(left.lines.len())..].iter();
+        let mut xids = lines.filter_map(|line| {
             line.split(' ').find(|word| word.starts_with("xid=") && *word != "xid=-1")
         });
-        let wanted = format!("[{slot}] {} ", xid.into_iter().next()?);
-        self.history.iter().rev().find(|line| line.starts_with(&wanted))
+        let prefix = format!("[{slot}] {} ", xids.next()?);
+        self.recent_steps.iter().rev().find(|line| line.starts_with(&prefix))
     }
 
-    fn transcript(&self, all: &[Both], batch: usize) -> String {
+    fn transcript(&self, pairs: &[Both], batch: usize) -> String {
         let mut out = format!("seed {} step {} mode {:?}\n", self.seed, self.steps, self.mode);
-        if let Some(request) = self.request_of(all) {
+        if let Some(request) = self.request_of(pairs) {
             out.push_str(&format!("  the request: {request}\n"));
         }
-        let shown = self.history.len().saturating_sub(HISTORY.max(batch + 4));
-        for line in self.history.iter().skip(shown) {
+        let shown = self.recent_steps.len().saturating_sub(CONTEXT_STEPS.max(batch + 4));
+        for line in self.recent_steps.iter().skip(shown) {
             out.push_str(&format!("  {line}\n"));
         }
-        for (slot, left, right) in all.iter().filter(|(_, left, right)| left.lines != right.lines) {
+
+        for (slot, left, right) in pairs.iter().filter(|(_, left, right)| left.lines != right.lines)
+        {
             out.push_str(&format!("  answers on [{slot}] (- reference, + subject)\n"));
-            for at in 0..left.lines.len().max(right.lines.len()) {
-                let (l, r) = (left.lines.get(at), right.lines.get(at));
-                match (l, r) {
-                    (Some(l), Some(r)) if l == r => out.push_str(&format!("      {l}\n")),
-                    _ => {
-                        l.iter().for_each(|l| out.push_str(&format!("    - {l}\n")));
-                        r.iter().for_each(|r| out.push_str(&format!("    + {r}\n")));
+            for index in 0..left.lines.len().max(right.lines.len()) {
+                match (left.lines.get(index), right.lines.get(index)) {
+                    (Some(expected), Some(actual)) if expected == actual => {
+                        out.push_str(&format!("      {expected}\n"));
+                    }
+                    (expected, actual) => {
+                        if let Some(line) = expected {
+                            out.push_str(&format!("    - {line}\n"));
+                        }
+                        if let Some(line) = actual {
+                            out.push_str(&format!("    + {line}\n"));
+                        }
                     }
                 }
             }
@@ -274,12 +290,19 @@ impl Pair {
 }
 
 /// The first words of the first pair of lines that differ: operation and error of both.
-fn signature(all: &[Both]) -> Option<String> {
-    let (_, left, right) = all.iter().find(|(_, left, right)| left.lines != right.lines)?;
-    let at = (0..).find(|at| left.lines.get(*at) != right.lines.get(*at))?;
-    let key = |said: &Said| said.lines.get(at).map_or("nothing".to_owned(), |l| coverage_key(l));
-    let (l, r) = (key(left), key(right));
-    Some(if l == r { format!("{l} with other content") } else { format!("{l} against {r}") })
+fn signature(pairs: &[Both]) -> Option<String> {
+    let (_, left, right) = pairs.iter().find(|(_, left, right)| left.lines != right.lines)?;
+    let index = (0..).find(|index| left.lines.get(*index) != right.lines.get(*index))?;
+    let key = |responses: &Said| {
+        responses.lines.get(index).map_or("nothing".to_owned(), |line| coverage_key(line))
+    };
+    let expected = key(left);
+    let actual = key(right);
+    Some(if expected == actual {
+        format!("{expected} with other content")
+    } else {
+        format!("{expected} against {actual}")
+    })
 }
 
 /// Operation and error of a line.

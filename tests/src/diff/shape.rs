@@ -23,12 +23,12 @@ impl Names {
         if id == 0 {
             return "0".to_owned();
         }
-        let place = self.sessions.iter().position(|known| *known == id);
-        let place = place.unwrap_or_else(|| {
+        let index = self.sessions.iter().position(|known| *known == id);
+        let index = index.unwrap_or_else(|| {
             self.sessions.push(id);
             self.sessions.len() - 1
         });
-        format!("S{place}")
+        format!("S{index}")
     }
 
     /// A time by the zxid that set it: all times of one transaction are the same.
@@ -68,9 +68,10 @@ impl Names {
             0 => vec![0; 16],
             id => zk_wire::connect::session_password(id).to_vec(),
         };
-        let password = match response.password == expected {
-            true => "right".to_owned(),
-            false => text::bytes(&response.password),
+        let password = if response.password == expected {
+            "right".to_owned()
+        } else {
+            text::bytes(&response.password)
         };
         format!(
             "connected version={} timeout={} session={id} password={password} read_only={:?}",
@@ -85,15 +86,16 @@ impl Names {
         if let Some(op) = op {
             line = format!("{} {line}", op.name().unwrap_or("unknown"));
         }
+
         let mut reader = Reader::new(&reply.record);
-        let read = match op {
+        let decoded = match op {
             None if header.xid == -1 => event(&mut reader),
             Some(op) if header.code.0 == 0 => self.record(op, &mut reader),
             // A multiRead that fails on its way is answered with what it had read so far.
             Some(Op::MULTI_READ) if !reader.is_empty() => self.multi(&mut reader),
             _ => Ok(String::new()),
         };
-        match read {
+        match decoded {
             Ok(text) => {
                 line.push(' ');
                 line.push_str(&text);
@@ -160,12 +162,12 @@ fn event(reader: &mut Reader<'_>) -> Result<String> {
 }
 
 /// An unordered list whose entries have `each` strings.
-fn strings(reader: &mut Reader<'_>, each: usize) -> Result<String> {
+fn strings(reader: &mut Reader<'_>, strings_per_entry: usize) -> Result<String> {
     let Some(count) = reader.count("strings")? else { return Ok("null".to_owned()) };
     let mut list = Vec::new();
     for _ in 0..count {
         let mut entry = Vec::new();
-        for _ in 0..each {
+        for _ in 0..strings_per_entry {
             entry.push(text::nullable(reader.buffer("string")?));
         }
         list.push(entry.join(":"));
@@ -179,16 +181,17 @@ fn strings(reader: &mut Reader<'_>, each: usize) -> Result<String> {
 fn acl(reader: &mut Reader<'_>) -> Result<String> {
     let Some(count) = reader.count("acl")? else { return Ok("null".to_owned()) };
     let mut list: Vec<(i32, String, String)> = Vec::new();
-    let mut run = 0;
+    let mut group_start = 0;
     for _ in 0..count {
         let perms = reader.int("perms")?;
         let scheme = text::nullable(reader.buffer("scheme")?);
         if list.last().is_some_and(|last| (last.0, &last.1) != (perms, &scheme)) {
-            run = list.len();
+            group_start = list.len();
         }
         list.push((perms, scheme, text::nullable(reader.buffer("id")?)));
-        list[run..].sort();
+        list[group_start..].sort();
     }
-    let list: Vec<String> = list.iter().map(|(p, s, id)| format!("{p}:{s}:{id}")).collect();
+    let list: Vec<String> =
+        list.iter().map(|(perms, scheme, id)| format!("{perms}:{scheme}:{id}")).collect();
     Ok(format!("[{}]", list.join(", ")))
 }

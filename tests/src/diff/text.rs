@@ -4,12 +4,13 @@ use zk_wire::{Op, Reader};
 
 /// Bytes as text, with everything unprintable escaped.
 pub fn bytes(bytes: &[u8]) -> String {
-    const SHOWN: usize = 120;
-    let mut text = format!("\"{}\"", bytes[..bytes.len().min(SHOWN)].escape_ascii());
-    if bytes.len() > SHOWN {
+    const SHOWN_BYTES_MAX: usize = 120;
+    let mut text = format!("\"{}\"", bytes[..bytes.len().min(SHOWN_BYTES_MAX)].escape_ascii());
+    if bytes.len() > SHOWN_BYTES_MAX {
         // The sum distinguishes two long values that begin alike.
-        let sum =
-            bytes.iter().fold(7u64, |sum, b| sum.wrapping_mul(131).wrapping_add(u64::from(*b)));
+        let sum = bytes
+            .iter()
+            .fold(7u64, |sum, byte| sum.wrapping_mul(131).wrapping_add(u64::from(*byte)));
         text.push_str(&format!("..{} bytes, sum {sum:x}", bytes.len()));
     }
     text

@@ -30,8 +30,8 @@ pub struct Seen {
 impl Seen {
     /// Remembers a path.
     pub fn path(&mut self, path: &[u8]) {
-        const KEPT: usize = 60;
-        if self.paths.len() == KEPT {
+        const PATHS_MAX: usize = 60;
+        if self.paths.len() == PATHS_MAX {
             self.paths.pop_front();
         }
         self.paths.push_back(path.to_vec());
@@ -45,7 +45,7 @@ pub fn plain_path(rng: &mut Rng) -> Vec<u8> {
 }
 
 fn reserved_path(rng: &mut Rng) -> Vec<u8> {
-    let list: [&[u8]; 9] = [
+    let choices: [&[u8]; 9] = [
         b"/",
         b"",
         b"/zookeeper",
@@ -56,12 +56,12 @@ fn reserved_path(rng: &mut Rng) -> Vec<u8> {
         b"/zookeeper/quota/a/zookeeper_stats",
         b"/zookeeper/x",
     ];
-    rng.pick(&list).to_vec()
+    rng.pick(&choices).to_vec()
 }
 
 /// Each class of what a path may not be, and some that look bad and are not.
-fn odd_path(rng: &mut Rng) -> Vec<u8> {
-    let list: [&[u8]; 38] = [
+fn unusual_path(rng: &mut Rng) -> Vec<u8> {
+    let choices: [&[u8]; 38] = [
         b"a",
         b"a/b",
         b"//",
@@ -101,7 +101,7 @@ fn odd_path(rng: &mut Rng) -> Vec<u8> {
         b"/\xff\xfe",
         b"/\xed\xa0\x80",
     ];
-    rng.pick(&list).to_vec()
+    rng.pick(&choices).to_vec()
 }
 
 /// Any path, mostly one that may exist.
@@ -110,7 +110,7 @@ pub fn path(rng: &mut Rng, seen: &Seen) -> Text {
         0..=59 => plain_path(rng),
         60..=81 if !seen.paths.is_empty() => seen.paths[rng.below(seen.paths.len())].clone(),
         82..=88 => reserved_path(rng),
-        89..=95 => odd_path(rng),
+        89..=95 => unusual_path(rng),
         96..=97 => {
             let mut path = plain_path(rng);
             path.push(b'/');
@@ -139,7 +139,7 @@ pub fn data(rng: &mut Rng) -> Text {
 
 /// Limits of a quota as the shells of several releases write them.
 pub fn quota_text(rng: &mut Rng) -> Vec<u8> {
-    let list = [
+    let choices = [
         "count=5,bytes=-1",
         "count=-1,bytes=60",
         "count=3,bytes=40",
@@ -149,7 +149,7 @@ pub fn quota_text(rng: &mut Rng) -> Vec<u8> {
         "count=0,bytes=0",
         "count=-1,bytes=-1",
     ];
-    rng.pick(&list).as_bytes().to_vec()
+    rng.pick(&choices).as_bytes().to_vec()
 }
 
 /// An expected version, often the one that a znode has.
@@ -166,12 +166,12 @@ pub fn version(rng: &mut Rng) -> i32 {
     ])
 }
 
-fn word<'a>(rng: &mut Rng, list: &[&'a str]) -> &'a str {
-    list[rng.below(list.len())]
+fn pick_str<'a>(rng: &mut Rng, choices: &[&'a str]) -> &'a str {
+    choices[rng.below(choices.len())]
 }
 
 fn ip_id(rng: &mut Rng) -> &'static str {
-    let list = [
+    let choices = [
         "127.0.0.1",
         "127.0.0.1/32",
         "127.0.0.0/8",
@@ -193,7 +193,7 @@ fn ip_id(rng: &mut Rng) -> &'static str {
         "127.0.0.1/",
         "01.02.03.04",
     ];
-    word(rng, &list)
+    pick_str(rng, &choices)
 }
 
 /// Scheme and id of an ACL entry.
@@ -201,7 +201,7 @@ fn identity(rng: &mut Rng) -> (Text, Text) {
     let some = |text: &str| Some(text.as_bytes().to_vec());
     match rng.below(40) {
         0..=15 => (some("world"), some("anyone")),
-        16..=20 => (some("auth"), some(word(rng, &["", "x"]))),
+        16..=20 => (some("auth"), some(pick_str(rng, &["", "x"]))),
         21..=25 => {
             // The ids of ann:pw and bob:pw, and invalid ids.
             let ids = [
@@ -215,7 +215,7 @@ fn identity(rng: &mut Rng) -> (Text, Text) {
                 "a:b:c",
                 "",
             ];
-            (some("digest"), some(word(rng, &ids)))
+            (some("digest"), some(pick_str(rng, &ids)))
         }
         26..=31 => (some("ip"), some(ip_id(rng))),
         32 => (some("world"), some("other")),
@@ -224,22 +224,23 @@ fn identity(rng: &mut Rng) -> (Text, Text) {
         35 => (some("sasl"), some("ann")),
         36 => (None, some("anyone")),
         37 => (some("world"), None),
-        38 => (some(word(rng, &["digest", "ip", "auth"])), None),
-        _ => (some(word(rng, &["", "x509", "ensemble", "key"])), some("x")),
+        38 => (some(pick_str(rng, &["digest", "ip", "auth"])), None),
+        _ => (some(pick_str(rng, &["", "x509", "ensemble", "key"])), some("x")),
     }
 }
 
 /// Appends an ACL vector of any shape.
 pub fn put_acl(rng: &mut Rng, out: &mut Vec<u8>) {
     if rng.below(10) < 6 {
-        return put_open_acl(out);
+        put_open_acl(out);
+        return;
     }
     let count = *rng.weighted(&[(1, -1), (1, 0), (12, 1), (5, 2), (2, 3)]);
     out.put_int(count);
-    let mut last = Vec::new();
+    let mut previous = Vec::new();
     for _ in 0..count.max(0) {
-        if !last.is_empty() && rng.one_in(4) {
-            out.extend_from_slice(&last);
+        if !previous.is_empty() && rng.one_in(4) {
+            out.extend_from_slice(&previous);
             continue;
         }
         let mut entry = Vec::new();
@@ -257,7 +258,7 @@ pub fn put_acl(rng: &mut Rng, out: &mut Vec<u8>) {
         entry.put_buffer(scheme.as_deref());
         entry.put_buffer(id.as_deref());
         out.extend_from_slice(&entry);
-        last = entry;
+        previous = entry;
     }
 }
 
@@ -273,7 +274,7 @@ pub fn put_paths(rng: &mut Rng, out: &mut Vec<u8>) {
     for _ in 0..count.max(0) {
         match rng.below(80) {
             0 => out.put_int(-1),
-            1..=4 => out.put_buffer(Some(&odd_path(rng))),
+            1..=4 => out.put_buffer(Some(&unusual_path(rng))),
             5..=8 => out.put_buffer(Some(&reserved_path(rng))),
             _ => out.put_buffer(Some(&plain_path(rng))),
         }
@@ -292,7 +293,9 @@ pub fn put_auth(rng: &mut Rng, out: &mut Vec<u8>) {
         17 => (Some("digest"), Some(Vec::new())),
         18 => (Some("ip"), Some(b"10.1.1.1".to_vec())),
         19 => (Some("world"), Some(b"anyone".to_vec())),
-        20 => (Some(word(rng, &["auth", "super", "sasl", "x509", "ensemble"])), Some(Vec::new())),
+        20 => {
+            (Some(pick_str(rng, &["auth", "super", "sasl", "x509", "ensemble"])), Some(Vec::new()))
+        }
         21 => (None, Some(b"x".to_vec())),
         22 => (Some("unknown"), Some(b"x".to_vec())),
         _ => (Some(""), None),

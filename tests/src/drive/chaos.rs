@@ -23,10 +23,10 @@ pub struct Chaos {
     seen: Seen,
     next_xid: i32,
     queue: VecDeque<Stimulus>,
-    greeted: [bool; CONNS as usize],
+    handshake_sent: [bool; CONNS as usize],
     sessions: Vec<i64>,
-    has_room: bool,
-    snapshot_told: Zxid,
+    has_disk_space: bool,
+    reported_snapshot: Zxid,
 }
 
 fn digest_of(bytes: &[u8]) -> String {
@@ -64,10 +64,10 @@ impl Chaos {
             seen: Seen::default(),
             next_xid: 0,
             queue: VecDeque::new(),
-            greeted: [false; CONNS as usize],
+            handshake_sent: [false; CONNS as usize],
             sessions: Vec::new(),
-            has_room: true,
-            snapshot_told: Zxid::ZERO,
+            has_disk_space: true,
+            reported_snapshot: Zxid::ZERO,
         }
     }
 
@@ -79,9 +79,9 @@ impl Chaos {
     /// Forgets the connections, after a restart.
     pub fn forget(&mut self) {
         self.queue.clear();
-        self.greeted = [false; CONNS as usize];
-        self.has_room = true;
-        self.snapshot_told = Zxid::ZERO;
+        self.handshake_sent = [false; CONNS as usize];
+        self.has_disk_space = true;
+        self.reported_snapshot = Zxid::ZERO;
     }
 
     /// Takes what was sent: paths and sessions to come back to.
@@ -110,20 +110,22 @@ impl Chaos {
     /// The next event for this driver.
     pub fn next(&mut self, driver: &Driver) -> Stimulus {
         if let Some(conn) = driver.closing.first() {
-            self.queue.retain(|s| !matches!(s, Stimulus::Frame(c, _) if c == conn));
+            self.queue
+                .retain(|queued| !matches!(queued, Stimulus::Frame(sender, _) if sender == conn));
             return self.close(*conn);
         }
         if let Some(next) = self.queue.pop_front() {
             return next;
         }
-        let late = driver.logged() > driver.durable;
+
+        let has_unsynced = driver.logged() > driver.durable;
         match self.rng.below(100) {
             0..=59 => self.client(driver),
-            60..=84 if late => {
-                let behind = (driver.logged().0 - driver.durable.0) as usize;
-                let part = 1 + self.rng.below(behind) as i64;
-                let all = self.rng.one_in(2);
-                let zxid = if all { driver.logged() } else { Zxid(driver.durable.0 + part) };
+            60..=84 if has_unsynced => {
+                let unsynced = (driver.logged().0 - driver.durable.0) as usize;
+                let part = 1 + self.rng.below(unsynced) as i64;
+                let sync_all = self.rng.one_in(2);
+                let zxid = if sync_all { driver.logged() } else { Zxid(driver.durable.0 + part) };
                 Stimulus::Durable(zxid)
             }
             85..=87 => {
@@ -132,8 +134,8 @@ impl Chaos {
                 Stimulus::Tick(jump, wall)
             }
             88 => {
-                self.has_room = !self.has_room;
-                Stimulus::Room(self.has_room)
+                self.has_disk_space = !self.has_disk_space;
+                Stimulus::Room(self.has_disk_space)
             }
             89 => Stimulus::Room(true),
             90..=97 => self.snapshot(driver),
@@ -142,20 +144,20 @@ impl Chaos {
     }
 
     fn close(&mut self, conn: u32) -> Stimulus {
-        self.greeted[conn as usize] = false;
+        self.handshake_sent[conn as usize] = false;
         Stimulus::Closed(conn)
     }
 
     fn snapshot(&mut self, driver: &Driver) -> Stimulus {
         if driver.replica.snapshot_runs() {
-            return match self.rng.one_in(60) {
-                true => Stimulus::SnapshotFailed,
-                false => Stimulus::SnapshotSlice(1 + self.rng.below(4_000)),
-            };
+            if self.rng.one_in(60) {
+                return Stimulus::SnapshotFailed;
+            }
+            return Stimulus::SnapshotSlice(1 + self.rng.below(4_000));
         }
         match &driver.snapshot {
-            Some(snapshot) if snapshot.complete && snapshot.zxid > self.snapshot_told => {
-                self.snapshot_told = snapshot.zxid;
+            Some(snapshot) if snapshot.complete && snapshot.zxid > self.reported_snapshot => {
+                self.reported_snapshot = snapshot.zxid;
                 Stimulus::SnapshotTaken(snapshot.zxid)
             }
             _ => Stimulus::SnapshotWanted,
@@ -170,10 +172,11 @@ impl Chaos {
         if driver.paused.contains(&conn) {
             return Stimulus::Tick(1, 1);
         }
-        if !self.greeted[conn as usize] {
-            self.greeted[conn as usize] = true;
-            return Stimulus::Frame(conn, self.greeting());
+        if !self.handshake_sent[conn as usize] {
+            self.handshake_sent[conn as usize] = true;
+            return Stimulus::Frame(conn, self.handshake());
         }
+
         match self.rng.below(120) {
             0 => return self.close(conn),
             1 => {
@@ -186,28 +189,30 @@ impl Chaos {
             }
             _ => {}
         }
+
         let mode = Mode { enforce_quota: false, pipeline_max: 8 };
         let batch = plan::batch(&mut self.rng, &self.seen, mode, &mut self.next_xid);
-        let frames = batch.iter().map(|ask| request(ask.xid, ask.op, &ask.record));
+        let frames = batch.iter().map(|planned| request(planned.xid, planned.op, &planned.record));
         self.queue.extend(frames.map(|frame| Stimulus::Frame(conn, frame)));
         self.queue.pop_front().expect("a batch holds a request")
     }
 
-    fn greeting(&mut self) -> Vec<u8> {
-        let mut ask = new_session(*self.rng.pick(&[0, 3_000, 8_000, i32::MAX]));
-        let back = !self.sessions.is_empty() && self.rng.one_in(3);
+    fn handshake(&mut self) -> Vec<u8> {
+        let mut connect = new_session(*self.rng.pick(&[0, 3_000, 8_000, i32::MAX]));
+        let resumes = !self.sessions.is_empty() && self.rng.one_in(3);
         let mut password = [0; 16];
-        if back {
-            ask.session_id = *self.rng.pick(&self.sessions);
-            password = session_password(ask.session_id);
+        if resumes {
+            connect.session_id = *self.rng.pick(&self.sessions);
+            password = session_password(connect.session_id);
             if self.rng.one_in(4) {
-                let at = self.rng.below(self.sessions.len());
-                self.sessions.swap_remove(at);
+                let index = self.rng.below(self.sessions.len());
+                self.sessions.swap_remove(index);
             }
         }
-        ask.password = Some(&password);
+
+        connect.password = Some(&password);
         let mut body = Vec::new();
-        ask.encode(&mut body);
+        connect.encode(&mut body);
         body
     }
 }

@@ -25,7 +25,7 @@ fn any_size(rng: &mut Rng, bits: u64) -> usize {
 
 /// A write whose ACL has this many entries `auth`.
 fn write(rng: &mut Rng, entries: usize) -> (Op, Vec<u8>) {
-    let acl: Vec<_> = (1..=entries as i32).map(|n| Acl::new(n, "auth", "")).collect();
+    let acl: Vec<_> = (1..=entries as i32).map(|perms| Acl::new(perms, "auth", "")).collect();
     let create = |acl| record::create_acl("/n", None, acl, flags::PERSISTENT_SEQUENTIAL);
     match rng.below(4) {
         0 => (Op::CREATE, create(&acl)),
@@ -49,11 +49,14 @@ pub fn run(seed: u64) -> Result<bool, String> {
     let mut driver = Driver::new(Config { password_digest, ..Config::default() }, chaos::start());
     driver.connect(0, 0);
     driver.settle();
-    let (identities, name_bytes) = (any_size(rng, 9) + 50, any_size(rng, 7) + 3);
+
+    let identities = any_size(rng, 9) + 50;
+    let name_bytes = any_size(rng, 7) + 3;
     for number in 0..identities {
         let login = format!("{number:0name_bytes$}:p");
         assert_eq!(driver.call(Op::AUTH, &record::auth("digest", login.as_bytes())), Code::OK);
     }
+
     let bytes = TXN_BYTES_MAX / 2 + rng.below(TXN_BYTES_MAX as u64 * 2) as usize;
     let (op, record) = write(rng, bytes / identities / (name_bytes + ENTRY_BYTES));
     let code = driver.call(op, &record);

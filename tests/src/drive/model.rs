@@ -62,8 +62,8 @@ fn parent_of(path: &str) -> &str {
     &path[..path.rfind('/').expect("every path but the root's has a slash")]
 }
 
-fn version_fits(have: i32, wanted: i32) -> Result<(), Code> {
-    if wanted == -1 || wanted == have { Ok(()) } else { Err(Code::BAD_VERSION) }
+fn check_version(actual: i32, expected: i32) -> Result<(), Code> {
+    if expected == -1 || expected == actual { Ok(()) } else { Err(Code::BAD_VERSION) }
 }
 
 impl Model {
@@ -83,16 +83,17 @@ impl Model {
     /// Names of the children of a znode.
     pub fn children(&self, path: &str) -> BTreeSet<String> {
         let prefix = format!("{path}/");
-        let below = self.nodes.range(prefix.clone()..).map(|(path, _)| path);
-        let below = below.take_while(|path| path.starts_with(&prefix));
-        let names = below.map(|path| &path[prefix.len()..]);
+        let descendants = self.nodes.range(prefix.clone()..).map(|(path, _)| path);
+        let descendants = descendants.take_while(|path| path.starts_with(&prefix));
+        let names = descendants.map(|path| &path[prefix.len()..]);
         names.filter(|name| !name.contains('/')).map(str::to_owned).collect()
     }
 
     /// The stat of a znode as a client sees it.
     pub fn stat(&self, path: &str) -> Option<Stat> {
         let node = self.nodes.get(path)?;
-        let (stat, children) = (&node.stat, self.children(path).len() as i32);
+        let stat = &node.stat;
+        let children = self.children(path).len() as i32;
         Some(Stat {
             czxid: stat.czxid,
             mzxid: stat.mzxid,
@@ -124,14 +125,14 @@ impl Model {
                     5 | 6 => TTL_MARK | ttl_ms,
                     _ => 0,
                 };
-                let numbered = matches!(*flags, 2 | 3 | 6);
-                let path = self.create(path, data.clone(), owner, numbered, zxid, time_ms)?;
+                let is_sequential = matches!(*flags, 2 | 3 | 6);
+                let path = self.create(path, data.clone(), owner, is_sequential, zxid, time_ms)?;
                 let stat = if *op == Op::CREATE { None } else { self.stat(&path) };
                 Ok(Answer::Created(path, stat))
             }
             Change::Delete(path, version) => {
                 let node = self.nodes.get(path).ok_or(Code::NO_NODE)?;
-                version_fits(node.stat.version, *version)?;
+                check_version(node.stat.version, *version)?;
                 if !self.children(path).is_empty() {
                     return Err(Code::NOT_EMPTY);
                 }
@@ -140,7 +141,7 @@ impl Model {
             }
             Change::SetData(path, data, version) => {
                 let node = self.nodes.get_mut(path).ok_or(Code::NO_NODE)?;
-                version_fits(node.stat.version, *version)?;
+                check_version(node.stat.version, *version)?;
                 node.data.clone_from(data);
                 node.stat.version += 1;
                 node.stat.mzxid = zxid;
@@ -149,7 +150,7 @@ impl Model {
             }
             Change::Check(path, version) => {
                 let node = self.nodes.get(path).ok_or(Code::NO_NODE)?;
-                version_fits(node.stat.version, *version)?;
+                check_version(node.stat.version, *version)?;
                 Ok(Answer::Done)
             }
         }
@@ -160,14 +161,15 @@ impl Model {
         path: &str,
         data: Option<Vec<u8>>,
         owner: i64,
-        numbered: bool,
+        is_sequential: bool,
         zxid: i64,
         time_ms: i64,
     ) -> Result<String, Code> {
         let parent = self.nodes.get(parent_of(path)).ok_or(Code::NO_NODE)?;
-        let path = match numbered {
-            true => format!("{path}{:010}", parent.stat.cversion),
-            false => path.to_owned(),
+        let path = if is_sequential {
+            format!("{path}{:010}", parent.stat.cversion)
+        } else {
+            path.to_owned()
         };
         if self.nodes.contains_key(&path) {
             return Err(Code::NODE_EXISTS);
@@ -175,6 +177,7 @@ impl Model {
         if parent.stat.ephemeral_owner > 0 {
             return Err(Code::NO_CHILDREN_FOR_EPHEMERALS);
         }
+
         let parent = self.nodes.get_mut(parent_of(&path)).expect("looked up before");
         parent.stat.cversion += 1;
         parent.stat.pzxid = zxid;
@@ -207,12 +210,12 @@ impl Model {
     ) -> Result<Vec<Answer>, (usize, Code)> {
         let before = self.nodes.clone();
         let mut answers = Vec::new();
-        for (at, change) in changes.iter().enumerate() {
+        for (index, change) in changes.iter().enumerate() {
             match self.change(change, session, zxid, time_ms) {
                 Ok(answer) => answers.push(answer),
                 Err(code) => {
                     self.nodes = before;
-                    return Err((at, code));
+                    return Err((index, code));
                 }
             }
         }

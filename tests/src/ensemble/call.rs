@@ -82,22 +82,23 @@ fn decode_answer(change: &Change, reader: &mut Reader<'_>) -> Answer {
 }
 
 fn decode_multi(changes: &[Change], reader: &mut Reader<'_>) -> Reply {
-    let (mut answers, mut failed) = (Vec::new(), None);
-    for (at, change) in changes.iter().enumerate() {
+    let mut answers = Vec::new();
+    let mut failed = None;
+    for (index, change) in changes.iter().enumerate() {
         let op = Op(reader.int("type").expect("a header"));
         assert!(!reader.boolean("done").expect("a header"), "a result is missing");
         reader.int("err").expect("a header");
         if op == Op::ERROR {
             let code = Code(reader.int("err").expect("an error"));
             if !NOT_TRIED.contains(&code) {
-                failed = failed.or(Some((at, code)));
+                failed = failed.or(Some((index, code)));
             }
         } else {
             answers.push(decode_answer(change, reader));
         }
     }
     match failed {
-        Some((at, code)) => Reply::MultiFailed(at, code),
+        Some((index, code)) => Reply::MultiFailed(index, code),
         None => Reply::Multi(answers),
     }
 }

@@ -38,27 +38,29 @@ impl Left {
         let mut log = Log::new();
         let files = ApacheFiles::list(&data_dir.join("version-2")).expect("a directory");
         for (_, path) in &files.logs {
-            read_apache(path, &mut log);
+            read_zookeeper_log(path, &mut log);
         }
-        let ours = data_dir.join("zk-agent");
-        read_ours(&ours, 0, &mut log).expect("our log is whole");
-        Left { base: base(&ours, &log), log, apache: !files.logs.is_empty() }
+        let agent_dir = data_dir.join("zk-agent");
+        read_agent_log(&agent_dir, 0, &mut log).expect("our log is whole");
+        Left { base: base(&agent_dir, &log), log, apache: !files.logs.is_empty() }
     }
 
     /// Reads the log of a server of ours that may run, and may do with it whatever it does. `None`
     /// when that cannot be read now. If the log still has the txn `seen`, those before it are left out.
     pub fn of_running(data_dir: &Path, seen: i64) -> Option<Left> {
-        let ours = data_dir.join("zk-agent");
-        let before = list_segments(&ours).ok()?;
+        let agent_dir = data_dir.join("zk-agent");
+        let before = list_segments(&agent_dir).ok()?;
         let mut log = Log::new();
-        read_ours(&ours, seen, &mut log).ok()?;
+        read_agent_log(&agent_dir, seen, &mut log).ok()?;
         if seen > 0 && !log.contains_key(&seen) {
             return Left::of_running(data_dir, 0);
         }
-        let base = if seen > 0 { None } else { base(&ours, &log) };
+
+        let base = if seen > 0 { None } else { base(&agent_dir, &log) };
         // Files of an earlier history of the directory must not be mixed with this one.
-        let same = list_segments(&ours).ok()? == before && !ours.join("rewrite").exists();
-        same.then_some(Left { base, log, apache: false })
+        let is_unchanged =
+            list_segments(&agent_dir).ok()? == before && !agent_dir.join("rewrite").exists();
+        is_unchanged.then_some(Left { base, log, apache: false })
     }
 
     /// The newest txn.
@@ -85,22 +87,25 @@ impl Witness {
     ///
     /// # Panics
     /// When it has other bytes for a zxid than another member has or had.
-    pub fn take(&mut self, left: &Left) {
-        if !left.apache {
-            let all = || left.base.iter().chain(left.log.keys());
-            for (a, b) in all().zip(all().skip(1)) {
+    pub fn take(&mut self, member: &Left) {
+        if !member.apache {
+            let zxids = || member.base.iter().chain(member.log.keys());
+            for (previous, current) in zxids().zip(zxids().skip(1)) {
                 // The first txn of an epoch follows the last committed one of the previous epoch.
-                if epoch(*a) < epoch(*b) && *b as u32 == 1 {
-                    let end = self.ends.entry(epoch(*a)).or_insert(*a);
-                    *end = (*end).min(*a);
+                if epoch(*previous) < epoch(*current) && *current as u32 == 1 {
+                    let end = self.ends.entry(epoch(*previous)).or_insert(*previous);
+                    *end = (*end).min(*previous);
                     // The leaders of the epochs in between may have logged txns, and committed none.
-                    self.ends.extend((epoch(*a) + 1..epoch(*b)).map(|it| (it, it << 32)));
+                    for skipped in epoch(*previous) + 1..epoch(*current) {
+                        self.ends.insert(skipped, skipped << 32);
+                    }
                 }
             }
         }
-        for (zxid, txn) in &left.log {
+
+        for (zxid, txn) in &member.log {
             let known = self.log.entry(*zxid).or_insert_with(|| txn.clone());
-            assert!(same(known, txn), "a log has {zxid:#x} as {txn:x?}, another {known:x?}");
+            assert!(is_same_txn(known, txn), "a log has {zxid:#x} as {txn:x?}, another {known:x?}");
         }
     }
 
@@ -108,24 +113,31 @@ impl Witness {
     ///
     /// # Panics
     /// As [`Witness::take`]; when one of ours kept what was never committed, or a txn is nowhere.
-    pub fn finish(mut self, now: &[Left]) -> Log {
-        now.iter().for_each(|left| self.take(left));
+    pub fn finish(mut self, final_logs: &[Left]) -> Log {
+        for member in final_logs {
+            self.take(member);
+        }
         let ends = &self.ends;
-        let lost = |zxid: &i64| ends.get(&epoch(*zxid)).is_some_and(|end| zxid > end);
-        for left in now.iter().filter(|left| !left.apache) {
-            let kept = left.log.keys().find(|zxid| lost(zxid));
+        let is_uncommitted = |zxid: &i64| ends.get(&epoch(*zxid)).is_some_and(|end| zxid > end);
+        for member in final_logs.iter().filter(|member| !member.apache) {
+            let kept = member.log.keys().find(|zxid| is_uncommitted(zxid));
             assert_eq!(kept, None, "a member kept what was never committed, {kept:x?}");
         }
-        self.log.retain(|zxid, _| !lost(zxid));
-        for (a, b) in self.log.keys().zip(self.log.keys().skip(1)) {
-            let next = if epoch(*a) == epoch(*b) { a + 1 } else { epoch(*b) << 32 | 1 };
-            assert_eq!(*b, next, "no member has {next:#x}");
+
+        self.log.retain(|zxid, _| !is_uncommitted(zxid));
+        for (previous, current) in self.log.keys().zip(self.log.keys().skip(1)) {
+            let expected = if epoch(*previous) == epoch(*current) {
+                previous + 1
+            } else {
+                epoch(*current) << 32 | 1
+            };
+            assert_eq!(*current, expected, "no member has {expected:#x}");
         }
         self.log
     }
 }
 
-fn read_apache(path: &Path, log: &mut Log) {
+fn read_zookeeper_log(path: &Path, log: &mut Log) {
     let file = MappedFile::open(path).expect("a log file");
     // A file may have been begun and no more when its server was killed.
     let Ok(mut reader) = LogReader::new(&file).expect("a log can be read") else { return };
@@ -135,14 +147,14 @@ fn read_apache(path: &Path, log: &mut Log) {
 }
 
 /// Reads from the txn `first` on, as far as the log is whole.
-fn read_ours(dir: &Path, first: i64, log: &mut Log) -> Result<(), DiskError> {
+fn read_agent_log(dir: &Path, first: i64, log: &mut Log) -> Result<(), DiskError> {
     if !dir.is_dir() {
         return Ok(());
     }
     SegmentSet::list(dir)?.read(zk_wire::Zxid(first.saturating_sub(1)), &mut |item| {
         match item {
             LogItem::Txn(head, txn) if head.zxid.0 >= first => {
-                _ = log.insert(head.zxid.0, txn.to_vec())
+                log.insert(head.zxid.0, txn.to_vec());
             }
             LogItem::Gap(gap) => return Err(gap.into()),
             _ => {}
@@ -168,10 +180,10 @@ pub fn session(txn: &[u8]) -> i64 {
 
 /// The txns in the format of the history checker.
 pub fn committed(log: &Log) -> Vec<Committed> {
-    log.values().map(|bytes| entry(bytes)).collect()
+    log.values().map(|bytes| decode_committed(bytes)).collect()
 }
 
-fn entry(bytes: &[u8]) -> Committed {
+fn decode_committed(bytes: &[u8]) -> Committed {
     let txn = Txn::decode(bytes).expect("a txn");
     let header = txn.header;
     let kind = match &txn.body {
@@ -180,14 +192,19 @@ fn entry(bytes: &[u8]) -> Committed {
         Body::Error(_) if txn.is_resume() => Kind::Resume,
         Body::Error(code) => Kind::Refused(*code),
         Body::Delete(path) if header.op == Op::DELETE_CONTAINER => Kind::Reaped(path.to_string()),
-        _ => failure(bytes).map_or(Kind::Write, Kind::Refused),
+        _ => multi_error(bytes).map_or(Kind::Write, Kind::Refused),
     };
-    let (session, cxid) = (header.session, header.cxid);
-    Committed { zxid: header.zxid.0, session, cxid, time_ms: header.time_ms, kind }
+    Committed {
+        zxid: header.zxid.0,
+        session: header.session,
+        cxid: header.cxid,
+        time_ms: header.time_ms,
+        kind,
+    }
 }
 
 /// Why a multi failed, when the txn is one that did.
-fn failure(bytes: &[u8]) -> Option<Code> {
+fn multi_error(bytes: &[u8]) -> Option<Code> {
     let mut reader = Reader::new(bytes);
     let header = TxnHeader::decode(&mut reader).expect("a txn has a header");
     if header.op != Op::MULTI {
@@ -209,9 +226,9 @@ fn failure(bytes: &[u8]) -> Option<Code> {
 
 /// Whether two servers hold the same txn: the same bytes. But of a multi that failed, Apache's leader sends
 /// the parts as they were to followers, and marked as errors to learners that catch up.
-fn same(a: &[u8], b: &[u8]) -> bool {
-    let head = TxnHeader::BYTES;
-    a == b || (a.len() == b.len() && a[..head] == b[..head] && failure(a).is_some())
+fn is_same_txn(a: &[u8], b: &[u8]) -> bool {
+    let header_len = TxnHeader::BYTES;
+    a == b || (a.len() == b.len() && a[..header_len] == b[..header_len] && multi_error(a).is_some())
 }
 
 #[cfg(test)]
@@ -222,9 +239,10 @@ mod tests {
     use crate::history::{self, Entry, Event, History, Promises, Reply, Request, Rule};
 
     /// A log of txns, each with its epoch, counter, session and kind.
-    fn left(txns: &[(i32, u32, i64, Op)]) -> Left {
+    fn member_log(txns: &[(i32, u32, i64, Op)]) -> Left {
         let encoded = |&(epoch, counter, session, op): &(i32, u32, i64, Op)| {
-            let (zxid, mut bytes) = (Zxid::new(epoch, counter), Vec::new());
+            let zxid = Zxid::new(epoch, counter);
+            let mut bytes = Vec::new();
             TxnHeader { session, cxid: 0, zxid, time_ms: 0, op }.encode(&mut bytes);
             // The timeout, or the length of the list of ephemerals.
             bytes.put_int(if op == Op::CREATE_SESSION { 10_000 } else { 0 });
@@ -235,10 +253,10 @@ mod tests {
 
     /// The leader of epoch 3 has logged the end of session 7, and the leader of epoch 4 goes on without it.
     fn without_epoch_three() -> Log {
-        let mut witness = Witness::default();
+        let mut archive = Witness::default();
         let begin = (2, 1, 7, Op::CREATE_SESSION);
-        witness.take(&left(&[begin, (3, 1, 7, Op::CLOSE_SESSION)]));
-        witness.finish(&[left(&[begin, (4, 1, 8, Op::CREATE_SESSION)])])
+        archive.take(&member_log(&[begin, (3, 1, 7, Op::CLOSE_SESSION)]));
+        archive.finish(&[member_log(&[begin, (4, 1, 8, Op::CREATE_SESSION)])])
     }
 
     #[test]
@@ -261,7 +279,7 @@ mod tests {
         };
         check(Event::Detached { session: 7 }).unwrap();
         let answer = Event::Return { call: 1, zxid: Zxid::new(3, 1).0, reply: Reply::Done };
-        let found = check(answer).unwrap_err();
-        assert!(found.iter().any(|anomaly| anomaly.rule == Rule::Durable), "{found:?}");
+        let anomalies = check(answer).unwrap_err();
+        assert!(anomalies.iter().any(|anomaly| anomaly.rule == Rule::Durable), "{anomalies:?}");
     }
 }

@@ -26,16 +26,16 @@ const PATHS: [&str; 8] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/a/x/z", "/c", "/
 const ERA_WRITES: u64 = 1500;
 
 /// How long a server may be silent before the client goes elsewhere.
-const SILENCE: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a client waits between two attempts to connect.
-const RETRY: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Requests that are sent before the first is answered.
 const BATCH_MAX: usize = 4;
 
 /// Znodes with a number that a client makes before it deletes one of them each time.
-const NUMBERED_MAX: usize = 8;
+const SEQUENTIAL_MAX: usize = 8;
 
 /// The kind of a watch, by the request that set it, as clients distinguish them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,23 +52,23 @@ struct Gone;
 pub struct Client {
     shared: Arc<Shared>,
     number: usize,
-    reader: bool,
+    is_reader: bool,
     rng: Rng,
     timeout_ms: i32,
     create2_in_multi: bool,
     session: Option<ConnectResponse>,
     cxid: i32,
     /// What was asked for and not answered, in order: call, xid, request.
-    asked: VecDeque<(u64, i32, Request)>,
+    pending: VecDeque<(u64, i32, Request)>,
     watches: BTreeSet<(String, Watch)>,
     /// Znodes whose deletion the server reports once more, for another kind of restored watch. The
     /// client records it once.
-    repeats: Vec<String>,
+    expected_duplicates: Vec<String>,
     /// Newest zxid of an answer.
-    seen: i64,
+    last_zxid: i64,
     /// The version of each znode when it was last heard of.
     versions: BTreeMap<String, i32>,
-    numbered: Vec<String>,
+    sequential_paths: Vec<String>,
 }
 
 impl Client {
@@ -77,42 +77,43 @@ impl Client {
         Client {
             shared,
             number,
-            reader: number < plan.readers,
+            is_reader: number < plan.readers,
             rng: Rng::new(plan.seed.wrapping_mul(1000) + number as u64),
             timeout_ms: plan.timeout_ms,
             create2_in_multi: plan.create2_in_multi && number < plan.readers,
             session: None,
             cxid: 0,
-            asked: VecDeque::new(),
+            pending: VecDeque::new(),
             watches: BTreeSet::new(),
-            repeats: Vec::new(),
-            seen: 0,
+            expected_duplicates: Vec::new(),
+            last_zxid: 0,
             versions: BTreeMap::new(),
-            numbered: Vec::new(),
+            sequential_paths: Vec::new(),
         }
     }
 
     /// Connects and works until the end.
     pub fn run(&mut self) {
         while !self.shared.stopped() {
-            let at = self.rng.below(self.shared.places.len());
-            let place = &self.shared.places[at];
-            if self.shared.paused() || !place.serves(self.reader) {
-                std::thread::sleep(RETRY);
+            let index = self.rng.below(self.shared.places.len());
+            let server = &self.shared.places[index];
+            if self.shared.paused() || !server.serves(self.is_reader) {
+                std::thread::sleep(RETRY_DELAY);
                 continue;
             }
-            let Ok(stream) = TcpStream::connect_timeout(&place.address(), SILENCE) else {
-                std::thread::sleep(RETRY);
+            let Ok(stream) = TcpStream::connect_timeout(&server.address(), RESPONSE_TIMEOUT) else {
+                std::thread::sleep(RETRY_DELAY);
                 continue;
             };
             let mut raw = Raw::over(stream);
             let Ok(session) = self.attach(&mut raw) else {
-                std::thread::sleep(RETRY);
+                std::thread::sleep(RETRY_DELAY);
                 continue;
             };
+
             // The connection ends somehow in any case.
-            let _ = self.work(&mut raw, at);
-            self.asked.clear();
+            let _ = self.send_batches(&mut raw, index);
+            self.pending.clear();
             self.shared.record(Event::Detached { session });
         }
     }
@@ -121,38 +122,41 @@ impl Client {
     fn attach(&mut self, raw: &mut Raw) -> Result<i64, Gone> {
         let old = self.session.clone();
         let mut request =
-            ConnectRequest { last_zxid_seen: self.seen, ..new_session(self.timeout_ms) };
+            ConnectRequest { last_zxid_seen: self.last_zxid, ..new_session(self.timeout_ms) };
         if let Some(old) = &old {
-            (request.session_id, request.password) = (old.session_id, Some(&old.password[..]));
+            request.session_id = old.session_id;
+            request.password = Some(&old.password[..]);
         }
         let mut body = Vec::new();
         request.encode(&mut body);
         raw.send_frame(&body);
-        let frame = raw.frame_within(SILENCE).map_err(|_| Gone)?.ok_or(Gone)?;
+
+        let frame = raw.frame_within(RESPONSE_TIMEOUT).map_err(|_| Gone)?.ok_or(Gone)?;
         let session = ConnectResponse::decode(&mut Reader::new(&frame)).expect("a ConnectResponse");
-        let name = session.session_id;
-        if name == 0 {
+        let session_id = session.session_id;
+        if session_id == 0 {
             if let Some(old) = old {
                 self.shared.record(Event::Expired { session: old.session_id });
             }
-            self.forget();
+            self.forget_session();
             return Err(Gone);
         }
+
         if old.is_none() {
             self.cxid = 0;
         }
         let timeout_ms = i64::from(session.timeout_ms);
         self.session = Some(session);
-        self.shared.record(Event::Attached { session: name, timeout_ms });
-        self.repeats.clear();
+        self.shared.record(Event::Attached { session: session_id, timeout_ms });
+        self.expected_duplicates.clear();
         if !self.watches.is_empty() {
             self.send_watches(raw);
         }
-        Ok(name)
+        Ok(session_id)
     }
 
     /// The session is over.
-    fn forget(&mut self) {
+    fn forget_session(&mut self) {
         self.session = None;
         self.watches.clear();
     }
@@ -160,72 +164,76 @@ impl Client {
     /// Sets again what was watched on the connection before.
     fn send_watches(&mut self, raw: &mut Raw) {
         let paths: Vec<&String> = self.watches.iter().map(|(path, _)| path).collect();
-        let twice = paths.windows(2).filter(|pair| pair[0] == pair[1]);
-        self.repeats = twice.map(|pair| pair[0].clone()).collect();
-        let list = |wanted: Watch| -> Vec<&str> {
-            let fits = self.watches.iter().filter(|(_, watch)| *watch == wanted);
-            fits.map(|(path, _)| path.as_str()).collect()
+        let duplicates = paths.windows(2).filter(|pair| pair[0] == pair[1]);
+        self.expected_duplicates = duplicates.map(|pair| pair[0].clone()).collect();
+        let list = |kind: Watch| -> Vec<&str> {
+            let matching = self.watches.iter().filter(|(_, watch)| *watch == kind);
+            matching.map(|(path, _)| path.as_str()).collect()
         };
         let lists = [list(Watch::Data), list(Watch::Exists), list(Watch::Children)];
         let lists: Vec<&[&str]> = lists.iter().map(Vec::as_slice).collect();
-        let record = record::set_watches(self.seen, &lists);
+        let record = record::set_watches(self.last_zxid, &lists);
         raw.send_request(xid::SET_WATCHES, Op::SET_WATCHES, &record);
     }
 
-    fn work(&mut self, raw: &mut Raw, at: usize) -> Result<(), Gone> {
+    fn send_batches(&mut self, raw: &mut Raw, index: usize) -> Result<(), Gone> {
         loop {
-            let leave = self.rng.one_in(150) || !self.shared.places[at].serves(self.reader);
+            let leave = self.rng.one_in(150) || !self.shared.places[index].serves(self.is_reader);
             if leave || self.shared.paused() {
                 return Err(Gone);
             }
+
             for _ in 0..=self.rng.below(BATCH_MAX) {
                 let request = self.request();
                 let close = matches!(request, Request::Close);
-                self.ask(raw, request);
+                self.send_request(raw, request);
                 if close {
                     break;
                 }
             }
-            while !self.asked.is_empty() {
-                self.hear(raw)?;
+            while !self.pending.is_empty() {
+                self.receive_frame(raw)?;
             }
             std::thread::sleep(Duration::from_micros(self.rng.below(8000) as u64));
         }
     }
 
-    fn ask(&mut self, raw: &mut Raw, request: Request) {
+    fn send_request(&mut self, raw: &mut Raw, request: Request) {
         let session = self.session.as_ref().expect("who asks has a session").session_id;
         self.cxid += 1;
-        let (call, cxid) = (self.shared.call(), self.cxid);
+        let call = self.shared.call();
+        let cxid = self.cxid;
         let (op, record) = call::encode(&request);
-        self.asked.push_back((call, cxid, request.clone()));
+        self.pending.push_back((call, cxid, request.clone()));
         self.shared.record(Event::Invoke { call, session, cxid, request });
         raw.send_request(cxid, op, &record);
     }
 
     /// Reads and handles the next frame.
-    fn hear(&mut self, raw: &mut Raw) -> Result<(), Gone> {
-        let frame = raw.frame_within(SILENCE).map_err(|_| Gone)?.ok_or(Gone)?;
+    fn receive_frame(&mut self, raw: &mut Raw) -> Result<(), Gone> {
+        let frame = raw.frame_within(RESPONSE_TIMEOUT).map_err(|_| Gone)?.ok_or(Gone)?;
         let reply = raw::Reply::parse(&frame);
         if reply.event().is_some() {
             self.on_event(&reply);
             return Ok(());
         }
         if reply.header.xid == xid::SET_WATCHES {
-            self.repeats.clear();
+            self.expected_duplicates.clear();
             return Ok(());
         }
-        let (call, cxid, request) = self.asked.pop_front().expect("an answer has its request");
-        let place = raw.peer();
-        assert_eq!(reply.header.xid, cxid, "{request:?} at {place:?}, then {:?}", self.asked);
+
+        let (call, cxid, request) = self.pending.pop_front().expect("an answer has its request");
+        let server = raw.peer();
+        assert_eq!(reply.header.xid, cxid, "{request:?} at {server:?}, then {:?}", self.pending);
         let zxid = reply.header.zxid.0;
         let answer = call::decode(&request, &reply);
-        self.learn(&request, &answer);
-        self.seen = self.seen.max(zxid);
+        self.track_reply(&request, &answer);
+        self.last_zxid = self.last_zxid.max(zxid);
         self.shared.record(Event::Return { call, zxid, reply: answer.clone() });
+
         match (request, answer) {
             (Request::Close, _) => {
-                self.forget();
+                self.forget_session();
                 Err(Gone)
             }
             (_, Reply::Failed(Code::SESSION_EXPIRED | Code::SESSION_MOVED)) => Err(Gone),
@@ -242,22 +250,26 @@ impl Client {
             4 => (Touch::Children, &[Watch::Children]),
             other => panic!("an event of kind {other}"),
         };
-        let mut known = false;
+        let mut was_watched = false;
         for kind in kinds {
-            known |= self.watches.remove(&(event.path.clone(), *kind));
+            was_watched |= self.watches.remove(&(event.path.clone(), *kind));
         }
-        let again = self.repeats.iter().position(|path| *path == event.path);
-        if let (Touch::Deleted, false, Some(again)) = (touch, known, again) {
-            self.repeats.remove(again);
+        let duplicate = self.expected_duplicates.iter().position(|path| *path == event.path);
+        if let Some(duplicate) = duplicate
+            && matches!(touch, Touch::Deleted)
+            && !was_watched
+        {
+            self.expected_duplicates.remove(duplicate);
             return;
         }
+
         let session = self.session.as_ref().expect("events come on connections").session_id;
         let zxid = Some(reply.header.zxid.0).filter(|zxid| *zxid > 0);
         self.shared.record(Event::Watch { session, zxid, touch, path: event.path });
     }
 
     /// Keeps what the next requests are made from.
-    fn learn(&mut self, request: &Request, answer: &Reply) {
+    fn track_reply(&mut self, request: &Request, answer: &Reply) {
         if let Some((path, true)) = request.read_path() {
             let absent = *answer == Reply::Failed(Code::NO_NODE);
             let watch = match request {
@@ -266,8 +278,11 @@ impl Client {
                 Request::Children(..) => Some(Watch::Children),
                 _ => Some(Watch::Data),
             };
-            self.watches.extend(watch.map(|watch| (path.to_owned(), watch)));
+            if let Some(watch) = watch {
+                self.watches.insert((path.to_owned(), watch));
+            }
         }
+
         let read = request.read_path().map(|(path, _)| path.to_owned());
         match (answer, read) {
             (Reply::Data(_, stat) | Reply::Stat(stat) | Reply::Children(_, stat), Some(path)) => {
@@ -281,7 +296,7 @@ impl Client {
             (Reply::Changed(Answer::Created(path, _)), _)
                 if path.ends_with(|c: char| c.is_ascii_digit()) =>
             {
-                self.numbered.push(path.clone());
+                self.sequential_paths.push(path.clone());
             }
             _ => {}
         }
@@ -291,22 +306,22 @@ impl Client {
     fn path(&mut self) -> String {
         let era = self.shared.done() / ERA_WRITES;
         // A name that ends in a digit would look like a sequential znode.
-        let (top, below) = self.rng.pick(&PATHS).split_at(2);
-        format!("{top}{era}e{below}")
+        let (top, rest) = self.rng.pick(&PATHS).split_at(2);
+        format!("{top}{era}e{rest}")
     }
 
     fn change(&mut self) -> Change {
         let path = self.path();
         let data = Some(format!("{}-{}-{}", self.number, self.cxid, path).into_bytes());
-        let have = self.versions.get(&path).copied().unwrap_or(0);
-        let version = *self.rng.weighted(&[(4, -1), (3, have), (1, have + 1)]);
+        let known_version = self.versions.get(&path).copied().unwrap_or(0);
+        let version = *self.rng.weighted(&[(4, -1), (3, known_version), (1, known_version + 1)]);
         match self.rng.below(10) {
             0..=2 => Change::Create(Op::CREATE, path, data, 0, -1),
             3 => Change::Create(Op::CREATE2, path, data, 1, -1),
-            4 if self.numbered.len() < NUMBERED_MAX => {
+            4 if self.sequential_paths.len() < SEQUENTIAL_MAX => {
                 Change::Create(Op::CREATE, format!("{path}/n-"), data, 2, -1)
             }
-            4 => Change::Delete(self.numbered.remove(0), -1),
+            4 => Change::Delete(self.sequential_paths.remove(0), -1),
             5..=6 => Change::Delete(path, version),
             _ => Change::SetData(path, data, version),
         }
@@ -318,13 +333,15 @@ impl Client {
         }
         let path = self.path();
         let watch = self.rng.one_in(2);
-        match self.rng.below(if self.reader { 20 } else { 9 }) {
+        match self.rng.below(if self.is_reader { 20 } else { 9 }) {
             0..=6 => Request::Change(self.change()),
             7 => {
                 let count = 1 + self.rng.below(3);
                 let mut changes: Vec<Change> = (0..count).map(|_| self.change()).collect();
                 for change in &mut changes {
-                    if let (Change::Create(op, ..), false) = (change, self.create2_in_multi) {
+                    if let Change::Create(op, ..) = change
+                        && !self.create2_in_multi
+                    {
                         *op = Op::CREATE;
                     }
                 }

@@ -27,26 +27,30 @@ const CONFIG: &str = "/zookeeper/config";
 fn read_tree(address: SocketAddr) -> Result<Tree, String> {
     let mut conn = Conn::open(address);
     conn.ok(Op::SYNC, &record::path("/"));
-    let (mut tree, mut open) = (Tree::new(), vec!["/".to_owned()]);
-    while let Some(path) = open.pop() {
-        let asked = [
+
+    let mut tree = Tree::new();
+    let mut unvisited = vec!["/".to_owned()];
+    while let Some(path) = unvisited.pop() {
+        let requests = [
             (Op::GET_DATA, record::path_watch(&path, false)),
             (Op::GET_ACL, record::path(&path)),
             (Op::GET_CHILDREN, record::path_watch(&path, false)),
         ];
-        let answers = asked.map(|(op, record)| conn.call(op, &record));
-        let [data, acl, children] = &answers;
-        if answers.iter().any(|answer| answer.header.code == Code::NO_NODE) {
+        let replies = requests.map(|(op, record)| conn.call(op, &record));
+        let [data, acl, children] = &replies;
+        if replies.iter().any(|reply| reply.header.code == Code::NO_NODE) {
             return Err(format!("{path} is listed by its parent and missing"));
         }
         for name in sorted_strings(&children.record) {
-            open.push(if path == "/" { format!("/{name}") } else { format!("{path}/{name}") });
+            unvisited.push(if path == "/" { format!("/{name}") } else { format!("{path}/{name}") });
         }
+
         let mut reader = Reader::new(&data.record);
         let data = reader.buffer("data").expect("data").map(<[u8]>::to_vec);
         let stat = Stat::decode(&mut reader).expect("a stat");
         tree.insert(path, (data, stat, acl.record.clone()));
     }
+
     conn.ok(Op::CLOSE_SESSION, &[]);
     tree.remove(CONFIG);
     Ok(tree)
@@ -68,27 +72,31 @@ fn zxid(address: SocketAddr) -> Option<String> {
 ///
 /// # Panics
 /// When they do not converge in time.
-pub fn assert_equal_trees(places: &[SocketAddr]) {
-    assert_equal_trees_after(places, |_| {});
+pub fn assert_equal_trees(addresses: &[SocketAddr]) {
+    assert_equal_trees_after(addresses, |_| {});
 }
 
 /// As [`assert_equal_trees`], after `excuse` has taken known differences out of the trees.
-pub fn assert_equal_trees_after(places: &[SocketAddr], mut excuse: impl FnMut(&mut [&mut Tree])) {
+pub fn assert_equal_trees_after(
+    addresses: &[SocketAddr],
+    mut normalize: impl FnMut(&mut [&mut Tree]),
+) {
     let deadline = Instant::now() + DEADLINE;
     for attempt in 1.. {
-        let mut trees: Vec<_> = places.iter().map(|place| read_tree(*place)).collect();
+        let mut trees: Vec<_> = addresses.iter().map(|address| read_tree(*address)).collect();
         if let Ok(mut all) = trees.iter_mut().map(Result::as_mut).collect::<Result<Vec<_>, _>>() {
-            excuse(&mut all);
+            normalize(&mut all);
         }
-        let zxids: Vec<Option<String>> = places.iter().map(|place| zxid(*place)).collect();
+        let zxids: Vec<Option<String>> = addresses.iter().map(|address| zxid(*address)).collect();
         let same_tree = trees.iter().all(|tree| tree.is_ok() && *tree == trees[0]);
         if same_tree && zxids.iter().all(|zxid| zxid.is_some() && *zxid == zxids[0]) {
             return;
         }
+
         if Instant::now() > deadline {
-            let found = format!("attempt {attempt}, {zxids:?}: {}", difference(&trees));
-            assert!(attempt < ATTEMPTS_MIN, "{found}");
-            println!("late: {found}");
+            let report = format!("attempt {attempt}, {zxids:?}: {}", difference(&trees));
+            assert!(attempt < ATTEMPTS_MIN, "{report}");
+            println!("late: {report}");
         }
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -99,14 +107,17 @@ pub fn assert_equal_trees_after(places: &[SocketAddr], mut excuse: impl FnMut(&m
 ///
 /// # Panics
 /// When they do not converge in time, or two digests differ.
-pub fn assert_equal(places: &[SocketAddr]) -> usize {
-    assert_equal_trees(places);
-    let all: Vec<BTreeMap<String, String>> = places.iter().map(|place| digests(*place)).collect();
+pub fn assert_equal(addresses: &[SocketAddr]) -> usize {
+    assert_equal_trees(addresses);
+    let reported: Vec<BTreeMap<String, String>> =
+        addresses.iter().map(|address| digests(*address)).collect();
     let mut common = 0;
-    for (zxid, digest) in &all[0] {
-        let others: Vec<&String> = all.iter().filter_map(|other| other.get(zxid)).collect();
-        assert!(others.iter().all(|other| *other == digest), "digests at {zxid}: {all:?}");
-        common += usize::from(others.len() == all.len());
+    for (zxid, digest) in &reported[0] {
+        let others: Vec<&String> = reported.iter().filter_map(|other| other.get(zxid)).collect();
+        assert!(others.iter().all(|other| *other == digest), "digests at {zxid}: {reported:?}");
+        if others.len() == reported.len() {
+            common += 1;
+        }
     }
     common
 }

@@ -11,31 +11,35 @@ use zk_wire::Zxid;
 use super::Ensemble;
 
 fn find(bytes: &[u8], text: &str) -> Option<usize> {
-    bytes.windows(text.len()).position(|it| it == text.as_bytes())
+    bytes.windows(text.len()).position(|window| window == text.as_bytes())
 }
 
 impl Ensemble {
     /// Changes the first letter of a path, perhaps with a new checksum: then the file is whole, and the
     /// tree is wrong. Returns the segment's bytes.
-    pub fn falsify(&self, at: usize, path: &str, is_sealed: bool) -> Vec<u8> {
-        let segments = list_segments(&self.data_dir(at).join("zk-agent")).expect("a folder");
+    pub fn falsify(&self, index: usize, path: &str, fix_checksum: bool) -> Vec<u8> {
+        let segments = list_segments(&self.data_dir(index).join("zk-agent")).expect("a folder");
         let found = segments.into_iter().rev().find_map(|(_, segment)| {
             let bytes = fs::read(&segment).expect("a segment");
             Some((find(&bytes, path)?, segment, bytes))
         });
-        let (place, segment, mut bytes) = found.expect("the log has the path");
+        let (path_offset, segment, mut bytes) = found.expect("the log has the path");
+
         let mut record = 0..RECORDS_START as usize;
-        while record.end < place {
+        while record.end < path_offset {
             let length = find(&bytes[record.end..], "zkag.end").expect("a record has an end") + 8;
             record = record.end..record.end + length;
         }
-        bytes[place + 1] ^= 1;
-        if is_sealed {
-            let number =
-                |at: usize| u64::from_le_bytes(*bytes[at..].first_chunk().expect("a field"));
-            let (salt, watermark) = (number(24), Zxid(number(record.start + 24) as i64));
+        bytes[path_offset + 1] ^= 1;
+        if fix_checksum {
+            let read_u64 = |offset: usize| {
+                u64::from_le_bytes(*bytes[offset..].first_chunk().expect("a field"))
+            };
+            let salt = read_u64(24);
+            let watermark = Zxid(read_u64(record.start + 24) as i64);
             record::seal(&mut bytes[record.clone()], salt, record.start as u64, watermark);
         }
+
         let file = fs::File::options().write(true).open(segment).expect("a segment");
         file.write_all_at(&bytes, 0).expect("it is written");
         bytes

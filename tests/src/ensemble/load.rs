@@ -31,8 +31,8 @@ pub struct Load {
 
 impl Load {
     /// Starts clients.
-    pub fn start(places: Vec<(SocketAddr, Use)>, plan: Plan) -> Load {
-        let shared = Arc::new(Shared::new(places));
+    pub fn start(servers: Vec<(SocketAddr, Use)>, plan: Plan) -> Load {
+        let shared = Arc::new(Shared::new(servers));
         let client = |number: usize| {
             let mut client = Client::new(Arc::clone(&shared), number, &plan);
             std::thread::spawn(move || client.run())
@@ -42,8 +42,8 @@ impl Load {
     }
 
     /// Sets how a server may be used from now on; clients that may not stay leave soon.
-    pub fn set_use(&self, at: usize, usage: Use) {
-        self.shared.places[at].set_use(usage);
+    pub fn set_use(&self, index: usize, usage: Use) {
+        self.shared.places[index].set_use(usage);
     }
 
     /// Writes that were acknowledged so far.
@@ -53,18 +53,18 @@ impl Load {
 
     /// Waits until `count` more writes were acknowledged, and calls `meanwhile` again and again;
     /// false when that takes too long.
-    pub fn progresses(&self, count: u64, mut meanwhile: impl FnMut()) -> bool {
-        let wanted = self.done() + count;
+    pub fn progresses(&self, count: u64, mut on_poll: impl FnMut()) -> bool {
+        let target = self.done() + count;
         let reached = wait::within(DEADLINE, || {
-            self.assert_sane();
-            meanwhile();
-            (self.done() >= wanted).then_some(())
+            self.assert_clients_running();
+            on_poll();
+            (self.done() >= target).then_some(())
         });
         reached.is_some()
     }
 
     /// A client ends before its time only by a panic.
-    fn assert_sane(&self) {
+    fn assert_clients_running(&self) {
         let ended = self.threads.iter().any(JoinHandle::is_finished);
         assert!(!ended, "a client was told what no server may say");
     }
@@ -73,7 +73,7 @@ impl Load {
     pub fn pause(&self) {
         self.shared.set_paused(true);
         wait::until("the clients have left", || {
-            self.assert_sane();
+            self.assert_clients_running();
             self.shared.attached() == 0
         });
     }
@@ -87,12 +87,12 @@ impl Load {
     ///
     /// # Panics
     /// When they don't, or nothing goes on.
-    pub fn settle(&self, places: &[SocketAddr]) {
+    pub fn settle(&self, servers: &[SocketAddr]) {
         for _ in 0..5 {
             self.resume();
             assert!(self.progresses(300, || {}), "no progress at the end");
             self.pause();
-            if compare::assert_equal(places) > 0 {
+            if compare::assert_equal(servers) > 0 {
                 return;
             }
         }
@@ -137,6 +137,7 @@ pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
         let refused = matches!(txn.kind, Kind::Refused(_));
         !(refused && closes.contains(&(txn.session, txn.cxid)))
     });
+
     let history = History { entries, txns };
     match history::check(&history, promises) {
         Ok(summary) => {
@@ -152,8 +153,8 @@ pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
             }
             summary
         }
-        Err(found) => {
-            let lines: Vec<String> = found.iter().map(ToString::to_string).collect();
+        Err(anomalies) => {
+            let lines: Vec<String> = anomalies.iter().map(ToString::to_string).collect();
             panic!("{} anomalies:\n{}", lines.len(), lines.join("\n"));
         }
     }

@@ -22,8 +22,15 @@ pub struct Member {
 impl Member {
     /// A voter with ports of its own on 127.0.0.1.
     pub fn new(id: usize, kind: Kind) -> Member {
-        let [client, quorum, election] = [(); 3].map(|()| free_address());
-        Member { id, kind, role: "participant", client, quorum, election, lists_client: false }
+        Member {
+            id,
+            kind,
+            role: "participant",
+            client: free_address(),
+            quorum: free_address(),
+            election: free_address(),
+            lists_client: false,
+        }
     }
 
     /// Members with the ids from 1 on.
@@ -54,11 +61,15 @@ impl Member {
     }
 
     /// Starts it with a list of servers and the options that `with` adds, and waits for nothing.
-    pub fn spawn(&self, list: &[Member], with: impl FnOnce(Options) -> Options) -> Server {
+    pub fn spawn(
+        &self,
+        membership: &[Member],
+        configure: impl FnOnce(Options) -> Options,
+    ) -> Server {
         let mut options = Options::new(self.kind).lines(&["initLimit=10", "syncLimit=5"]);
-        options.config.extend(list.iter().map(Member::line));
+        options.config.extend(membership.iter().map(Member::line));
         options.heap_mb = 256;
         let options = options.file("myid", format!("{}\n", self.id).into_bytes());
-        Server::spawn(with(options), self.client)
+        Server::spawn(configure(options), self.client)
     }
 }

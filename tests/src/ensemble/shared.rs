@@ -54,9 +54,9 @@ impl Place {
     }
 
     /// Whether a client may be there.
-    pub fn serves(&self, reader: bool) -> bool {
-        let least = if reader { Use::All } else { Use::Writes };
-        self.usage.load(Ordering::Relaxed) >= least as u8
+    pub fn serves(&self, is_reader: bool) -> bool {
+        let required = if is_reader { Use::All } else { Use::Writes };
+        self.usage.load(Ordering::Relaxed) >= required as u8
     }
 }
 
@@ -130,6 +130,7 @@ impl Shared {
             }
             _ => {}
         }
+
         let mut entries = self.entries.lock().expect("no client panics while it writes down");
         let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
         let newest_ms = entries.last().map_or(0, |entry| entry.at_ms);

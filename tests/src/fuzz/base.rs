@@ -125,7 +125,7 @@ pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
         })
         .collect()
     };
-    let of = |wanted: Op| -> Vec<Vec<u8>> {
+    let records_of = |wanted: Op| -> Vec<Vec<u8>> {
         requests().into_iter().filter(|(op, _)| *op == wanted).map(|(_, record)| record).collect()
     };
     match target {
@@ -136,7 +136,7 @@ pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
         }
         "request" => bodies(),
         "connect" => vec![handshake(None), handshake(Some(true))],
-        "multi" => [of(Op::MULTI), of(Op::MULTI_READ)].concat(),
+        "multi" => [records_of(Op::MULTI), records_of(Op::MULTI_READ)].concat(),
         "acl_list" => {
             let lists = [
                 Acl::open(),
@@ -157,8 +157,10 @@ pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
         "reply" => vec![replies()],
         "ensemble" => texts(ENSEMBLES),
         "http_request" => texts(&[
-            "GET /api/children?path=%2Fa+b&limit=5 HTTP/1.1\r\nHost: localhost\r\nAuthorization: digest a:b\r\n\r\n",
-            "POST http://h/commands/restore HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n\
+            "GET /api/children?path=%2Fa+b&limit=5 HTTP/1.1\r\nHost: localhost\r\n\
+             Authorization: digest a:b\r\n\r\n",
+            "POST http://h/commands/restore HTTP/1.1\r\nHost: h\r\n\
+             Transfer-Encoding: chunked\r\n\r\n\
              3;x\r\nabc\r\n0\r\nA: b\r\n\r\n",
             "POST /api/set HTTP/1.0\r\nContent-Length: 2\r\n\r\nab",
         ]),

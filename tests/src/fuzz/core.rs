@@ -17,7 +17,7 @@ pub fn txn(bytes: &[u8]) {
 }
 
 /// A replica that was sent all frames of a stream over one connection. Its disk is always quick.
-fn driven(stream: &[u8]) -> Driver {
+fn run_stream(stream: &[u8]) -> Driver {
     let mut driver = Driver::new(Config::default(), chaos::start());
     driver.step(&Stimulus::Opened(0));
     let mut rest = stream;
@@ -34,13 +34,14 @@ fn driven(stream: &[u8]) -> Driver {
 /// A whole stream of a client: nothing in it breaks the replica, answers are whole frames, and what
 /// was made durable can be loaded again and gives the same tree.
 pub fn session_stream(bytes: &[u8]) {
-    let mut driver = driven(bytes);
+    let mut driver = run_stream(bytes);
     driver.step(&Stimulus::Tick(1, 1));
     if driver.open.contains(&0) {
         driver.step(&Stimulus::Closed(0));
     }
     driver.step(&Stimulus::Tick(600_000, 1));
     driver.settle();
+
     let loaded = load(&driver.config, None, &driver.log);
     let loaded = loaded.expect("what was made durable can be loaded");
     assert_eq!(loaded.mismatches, None, "the digests in the log are those of the tree");
@@ -49,5 +50,5 @@ pub fn session_stream(bytes: &[u8]) {
 
 /// The txns of a session that asks for one of everything.
 pub fn txns() -> Vec<Vec<u8>> {
-    driven(&base::session()).log.into_iter().map(|(_, txn)| txn).collect()
+    run_stream(&base::session()).log.into_iter().map(|(_, txn)| txn).collect()
 }

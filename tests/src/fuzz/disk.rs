@@ -21,13 +21,13 @@ use zk_wire::{StatPersisted, Zxid};
 use crate::scratch::Scratch;
 
 /// Flips what the input names. True when something changed.
-fn damage(base: &mut [u8], input: &[u8]) -> bool {
-    let before = base.to_vec();
+fn damage(file: &mut [u8], input: &[u8]) -> bool {
+    let before = file.to_vec();
     for patch in input.chunks_exact(3) {
-        let at = usize::from(u16::from_be_bytes([patch[0], patch[1]])) % base.len();
-        base[at] ^= patch[2];
+        let offset = usize::from(u16::from_be_bytes([patch[0], patch[1]])) % file.len();
+        file[offset] ^= patch[2];
     }
-    before != base
+    before != file
 }
 
 fn txn(number: i64) -> Vec<u8> {
@@ -42,14 +42,14 @@ fn segment() -> Vec<u8> {
     let mut bytes = vec![0u8; 1 << 16];
     let header = Header { serial: 1, salt: 0x1234_5678_9abc, size: 1 << 16, cluster: 5 };
     bytes[..header.encode().len()].copy_from_slice(&header.encode());
-    let mut at = RECORDS_START as usize;
+    let mut offset = RECORDS_START as usize;
     for number in 1..=TXNS {
         let mut record = Vec::new();
         draft(&mut record, Kind::Txn, Zxid(number), &txn(number));
         assert_eq!(drafted_bytes(&record), record.len());
-        seal(&mut record, header.salt, at as u64, Zxid((number - 4).max(0)));
-        bytes[at..at + record.len()].copy_from_slice(&record);
-        at += record.len();
+        seal(&mut record, header.salt, offset as u64, Zxid((number - 4).max(0)));
+        bytes[offset..offset + record.len()].copy_from_slice(&record);
+        offset += record.len();
     }
     bytes
 }
@@ -59,25 +59,31 @@ pub fn log_scan(input: &[u8]) {
     let mut bytes = segment();
     let damaged = damage(&mut bytes, input);
     let Ok(Ok(header)) = Header::read(&bytes) else {
-        return assert!(damaged, "a good header is good");
+        assert!(damaged, "an intact header was rejected");
+        return;
     };
-    let mut seen = 0;
+
+    let mut txns_read = 0;
     let parts = [Part { path: Path::new("segment"), header, source: &bytes }];
     let outcome = scan_log(&parts, Some(Zxid::ZERO), &mut |_, _, zxid, bytes: &[u8]| {
-        seen += 1;
-        assert_eq!((zxid, bytes), (Zxid(seen), txn(seen).as_slice()), "this was not written");
+        txns_read += 1;
+        assert_eq!(
+            (zxid, bytes),
+            (Zxid(txns_read), txn(txns_read).as_slice()),
+            "this was not written"
+        );
         Ok(())
     });
     match outcome {
         // The last batch was never known to be durable; everything before it was. Damage that also
         // hits the later records can go unnoticed.
         Ok(_) if input.len() < 6 => {
-            assert!(seen >= TXNS - 4, "durable txns are gone without a word");
+            assert!(txns_read >= TXNS - 4, "durable txns are gone without a word");
         }
         Ok(_) => {}
         Err(_) => assert!(damaged),
     }
-    assert!(damaged || seen == TXNS);
+    assert!(damaged || txns_read == TXNS);
 }
 
 fn pieces() -> Vec<Vec<u8>> {
@@ -102,9 +108,12 @@ fn snapshot() -> &'static Vec<u8> {
 pub fn snapshot_load(input: &[u8]) {
     let mut bytes = snapshot().clone();
     let damaged = damage(&mut bytes, input);
-    let Ok(mut reader) = SnapshotReader::new(&bytes) else { return assert!(damaged) };
+    let Ok(mut reader) = SnapshotReader::new(&bytes) else {
+        assert!(damaged);
+        return;
+    };
     let mut expected = pieces().into_iter();
-    let whole = loop {
+    let is_complete = loop {
         match reader.next_piece() {
             Ok(Some(piece)) => {
                 assert_eq!(Some(piece), expected.next().as_deref(), "this was not written");
@@ -113,7 +122,7 @@ pub fn snapshot_load(input: &[u8]) {
             Err(_) => break false,
         }
     };
-    assert_eq!(whole, !damaged, "damage is noticed, and nothing else");
+    assert_eq!(is_complete, !damaged, "damage is noticed, and nothing else");
 }
 
 /// A damaged log of Apache's: what is read is a prefix of what was written. The header's version
@@ -126,13 +135,17 @@ pub fn apache_log(input: &[u8]) {
     }
     bytes.resize(bytes.len() + 200, 0);
     let damaged = damage(&mut bytes, input);
-    let Ok(Ok(mut reader)) = LogReader::new(&bytes) else { return assert!(damaged) };
-    let mut seen = 0;
+
+    let Ok(Ok(mut reader)) = LogReader::new(&bytes) else {
+        assert!(damaged);
+        return;
+    };
+    let mut txns_read = 0;
     loop {
         match reader.next_record().expect("bytes in memory can be read") {
             Next::Record(record) => {
-                seen += 1;
-                assert!(seen > TXNS || record.txn == txn(seen), "this was not written");
+                txns_read += 1;
+                assert!(txns_read > TXNS || record.txn == txn(txns_read), "this was not written");
             }
             Next::End => break,
             Next::Bad(_) => {
@@ -142,7 +155,7 @@ pub fn apache_log(input: &[u8]) {
             }
         }
     }
-    assert!(damaged || seen == TXNS);
+    assert!(damaged || txns_read == TXNS);
 }
 
 /// Takes an Apache snapshot and notes what it was given.
@@ -197,11 +210,12 @@ pub fn apache_snapshot(input: &[u8]) {
         writer.znode(&path, data.as_deref(), -1, &stat).expect("memory");
     }
     let mut bytes = writer.finish(Zxid(9), Some(1234)).expect("memory");
+
     let damaged = damage(&mut bytes, input);
-    let mut notes = Notes::default();
-    let read = read_stream(bytes.as_slice(), &mut notes);
+    let mut recorder = Notes::default();
+    let read = read_stream(bytes.as_slice(), &mut recorder);
     if !damaged {
         assert!(read.is_ok(), "{read:?}");
-        assert_eq!(notes.znodes, znodes());
+        assert_eq!(recorder.znodes, znodes());
     }
 }

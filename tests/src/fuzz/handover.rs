@@ -12,16 +12,17 @@ use crate::raw::new_session;
 const SEAL_BYTES: usize = 12;
 
 /// A server with two sessions, of which each has a watch.
-fn served() -> Driver {
+fn server_with_watches() -> Driver {
     let mut driver = Driver::new(Config::default(), chaos::start());
     for conn in 0..2 {
-        let (mut hello, mut exists) = (Vec::new(), Vec::new());
-        new_session(30_000).encode(&mut hello);
+        let mut handshake = Vec::new();
+        let mut exists = Vec::new();
+        new_session(30_000).encode(&mut handshake);
         RequestHeader { xid: 1, op: Op::EXISTS }.encode(&mut exists);
         exists.put_string("/watched");
         exists.put_boolean(true);
         driver.step(&Stimulus::Opened(conn));
-        driver.step(&Stimulus::Frame(conn, hello));
+        driver.step(&Stimulus::Frame(conn, handshake));
         driver.step(&Stimulus::Frame(conn, exists));
         driver.settle();
     }
@@ -29,18 +30,19 @@ fn served() -> Driver {
 }
 
 /// The next process, after it has taken a state.
-fn adopting(state: &State, config: Config, effects: &mut Effects) -> Replica {
-    let driver = served();
+fn adopt(state: &State, config: Config, effects: &mut Effects) -> Replica {
+    let driver = server_with_watches();
     let loaded = load(&driver.config, None, &driver.log).expect("the log is whole");
     let mut replica = Replica::new(config, loaded, driver.now);
-    let conns = Vec::from_iter((0..).map(ConnId).zip(state.conns.iter().map(|it| &it.core[..])));
+    let conns =
+        Vec::from_iter((0..).map(ConnId).zip(state.conns.iter().map(|conn| &conn.core[..])));
     replica.step(driver.now, Event::Adopted { head: &state.head, conns: &conns }, effects);
     replica.step(driver.now, Event::Tick, effects);
     replica
 }
 
-fn watches(state: &State) -> u64 {
-    adopting(state, Config::default(), &mut Effects::new()).status().data_watches as u64
+fn adopted_watch_count(state: &State) -> u64 {
+    adopt(state, Config::default(), &mut Effects::new()).status().data_watches as u64
 }
 
 /// A state is read or refused, also with a right checksum. Whatever is read breaks no replica, and leaves no
@@ -51,7 +53,8 @@ pub fn handover_state(bytes: &[u8]) {
         return;
     };
     assert_eq!(State::decode(&state.encode()).as_ref(), Ok(&state));
-    let mut replica = adopting(&state, Config::default(), &mut Effects::new());
+
+    let mut replica = adopt(&state, Config::default(), &mut Effects::new());
     for conn in (0..state.conns.len() as u32).map(ConnId) {
         replica.step(chaos::start(), Event::ClientClosed { conn }, &mut Effects::new());
     }
@@ -60,20 +63,29 @@ pub fn handover_state(bytes: &[u8]) {
 
 /// The state of that server, with a ping that came during the hold.
 pub fn corpus() -> Vec<Vec<u8>> {
-    let Driver { mut replica, now, .. } = served();
-    let (effects, mut ping) = (&mut Effects::new(), Vec::new());
+    let Driver { mut replica, now, .. } = server_with_watches();
+    let effects = &mut Effects::new();
+    let mut ping = Vec::new();
     RequestHeader { xid: -2, op: Op::PING }.encode(&mut ping);
     replica.step(now, Event::HandingOver, effects);
     replica.step(now, Event::ClientRequest { conn: ConnId(0), frame: &ping }, effects);
+
     let keep = |conn| {
         let mut core = Vec::new();
         let due_ms = replica.hand_over_conn(now, ConnId(conn), &mut core).expect("it is held");
-        let (peer, input, output) = (([127, 0, 0, 1], 1).into(), vec![0, 0], vec![1]);
-        KeptConn { due_ms, peer, accepted_wall_ms: 1, received: 2, input, output, core }
+        KeptConn {
+            due_ms,
+            peer: ([127, 0, 0, 1], 1).into(),
+            accepted_wall_ms: 1,
+            received: 2,
+            input: vec![0, 0],
+            output: vec![1],
+            core,
+        }
     };
     let head = replica.hand_over(now.mono_ms).expect("nothing is pending");
     let state = State { head, conns: (0..2).map(keep).collect(), ..State::default() };
-    assert_eq!(watches(&state), 2, "the unchanged input is adopted");
+    assert_eq!(adopted_watch_count(&state), 2, "the unchanged input is adopted");
     vec![state.encode()]
 }
 
@@ -86,14 +98,14 @@ mod tests {
 
     #[test]
     fn a_state_of_format_1_is_adopted() {
-        assert_eq!(watches(&State::decode(FORMAT_1).unwrap()), 2);
+        assert_eq!(adopted_watch_count(&State::decode(FORMAT_1).unwrap()), 2);
     }
 
     #[test]
     fn adopted_requests_count_towards_the_bound() {
         let config = Config { pending_bytes_max: 4, ..Config::default() };
         let mut effects = Effects::new();
-        adopting(&State::decode(FORMAT_1).unwrap(), config, &mut effects);
+        adopt(&State::decode(FORMAT_1).unwrap(), config, &mut effects);
         let is_closed =
             |conn| effects.list.contains(&zk_core::Effect::Close { conn: ConnId(conn) });
         assert_eq!([0, 1].map(is_closed), [true, false]);

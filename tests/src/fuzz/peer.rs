@@ -19,11 +19,11 @@ use crate::record;
 use crate::sim::disk::Disk;
 
 /// Servers.
-const COUNT: usize = 3;
+const SERVER_COUNT: usize = 3;
 /// Things the disk may have to do after one event, far above what any needs.
-const WORK_MAX: usize = 1000;
+const DISK_OPERATIONS_MAX: usize = 1000;
 /// Connections that were dialed have numbers from here on in an input.
-const DIALED: u8 = 128;
+const FIRST_DIALED: u8 = 128;
 
 /// What a tick is counted in.
 const TICK_MS: i64 = 50;
@@ -58,7 +58,7 @@ struct Server {
 
 impl Server {
     fn new(number: usize) -> Server {
-        let lines = Vec::from_iter((0..COUNT).map(|server| crate::sim::line(server, false)));
+        let lines = Vec::from_iter((0..SERVER_COUNT).map(|server| crate::sim::line(server, false)));
         let config = Config {
             session_tag: number as u8,
             tick_ms: 1000,
@@ -79,6 +79,7 @@ impl Server {
             }),
             ..Config::default()
         };
+
         let now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 };
         let disk = Disk::new(1);
         let recovered = disk.load(&config).expect("an empty disk can be loaded");
@@ -93,14 +94,14 @@ impl Server {
             closing: Vec::new(),
             out: Vec::new(),
         };
-        server.give(Event::Tick);
+        server.handle(Event::Tick);
         server
     }
 
     /// An event, and whatever the disk has to do with it.
-    fn give(&mut self, event: Event<'_>) {
+    fn handle(&mut self, event: Event<'_>) {
         self.step(event);
-        for _ in 0..WORK_MAX {
+        for _ in 0..DISK_OPERATIONS_MAX {
             if self.disk.wants_sync() {
                 self.disk.sync(0);
             }
@@ -147,20 +148,20 @@ impl Server {
     fn tick(&mut self, ms: i64) {
         self.now.mono_ms += ms;
         self.now.wall_ms += ms;
-        self.give(Event::Tick);
+        self.handle(Event::Tick);
     }
 
     /// A frame of a client, which connects first if it is not connected.
     fn client(&mut self, number: u32, frame: &[u8]) {
         let conn = ConnId(number);
         if self.clients.insert(number) {
-            self.give(Event::ClientOpened {
+            self.handle(Event::ClientOpened {
                 conn,
                 peer: IpAddr::V4(Ipv4Addr::LOCALHOST),
                 certificate: None,
             });
         }
-        self.give(Event::ClientRequest { conn, frame });
+        self.handle(Event::ClientRequest { conn, frame });
     }
 }
 
@@ -168,9 +169,9 @@ impl Server {
 /// disk can be loaded.
 pub fn peer_stream(input: &[u8]) {
     let Some((me, rest)) = input.split_first() else { return };
-    let mut server = Server::new(1 + usize::from(*me) % COUNT);
+    let mut server = Server::new(1 + usize::from(*me) % SERVER_COUNT);
     for peer in replay(&mut server, rest) {
-        server.give(Event::PeerClosed { peer });
+        server.handle(Event::PeerClosed { peer });
     }
     for _ in 0..30 {
         server.tick(1_000);
@@ -181,51 +182,59 @@ pub fn peer_stream(input: &[u8]) {
 
 /// Replays the input's events on a server, as far as they are possible. Returns the open connections.
 fn replay(server: &mut Server, mut rest: &[u8]) -> BTreeSet<PeerId> {
-    let (mut open, mut used) = (BTreeSet::new(), BTreeSet::new());
+    let mut open = BTreeSet::new();
+    let mut used = BTreeSet::new();
     let mut dialed = Vec::new();
-    book(server, &mut dialed, &mut open);
-    while let Some(([kind, conn, high, low], behind)) = rest.split_first_chunk::<4>() {
+    apply_network_effects(server, &mut dialed, &mut open);
+    while let Some(([kind, conn, high, low], tail)) = rest.split_first_chunk::<4>() {
         let length = usize::from(u16::from_be_bytes([*high, *low]));
-        let (bytes, behind) = behind.split_at(length.min(behind.len()));
-        rest = behind;
-        let peer = match conn.checked_sub(DIALED) {
-            Some(at) => dialed.get(usize::from(at)).copied(),
+        let (bytes, tail) = tail.split_at(length.min(tail.len()));
+        rest = tail;
+
+        let peer = match conn.checked_sub(FIRST_DIALED) {
+            Some(index) => dialed.get(usize::from(index)).copied(),
             None => Some(PeerId(PeerId::ACCEPTED + u64::from(*conn))),
         };
         let Some(peer) = peer else { continue };
-        let accepted = *conn < DIALED;
+        let accepted = *conn < FIRST_DIALED;
         match kind % KINDS {
             kind @ (ACCEPT_ELECTION | ACCEPT_QUORUM) if accepted && used.insert(peer) => {
                 let port = if kind == ACCEPT_ELECTION { Port::Election } else { Port::Quorum };
                 open.insert(peer);
-                server.give(Event::PeerAccepted { peer, port });
+                server.handle(Event::PeerAccepted { peer, port });
             }
             CONNECTED if !accepted && used.insert(peer) => {
                 open.insert(peer);
-                server.give(Event::PeerConnected { peer });
+                server.handle(Event::PeerConnected { peer });
             }
-            BYTES if open.contains(&peer) => server.give(Event::PeerBytes { peer, bytes }),
+            BYTES if open.contains(&peer) => server.handle(Event::PeerBytes { peer, bytes }),
             CLOSED if open.remove(&peer) || (!accepted && used.insert(peer)) => {
-                server.give(Event::PeerClosed { peer });
+                server.handle(Event::PeerClosed { peer });
             }
             TICK => server.tick(i64::from(*conn) * TICK_MS),
             CLIENT if server.serving => server.client(u32::from(*conn), bytes),
             _ => {}
         }
-        book(server, &mut dialed, &mut open);
+        apply_network_effects(server, &mut dialed, &mut open);
     }
     open
 }
 
 /// Handles the server's network effects. Every peer accepts its bytes at once.
-fn book(server: &mut Server, dialed: &mut Vec<PeerId>, open: &mut BTreeSet<PeerId>) {
+fn apply_network_effects(
+    server: &mut Server,
+    dialed: &mut Vec<PeerId>,
+    open: &mut BTreeSet<PeerId>,
+) {
     while !server.out.is_empty() {
-        for out in std::mem::take(&mut server.out) {
-            match out {
+        for action in std::mem::take(&mut server.out) {
+            match action {
                 Out::Dial(peer, ..) => dialed.push(peer),
-                Out::Close(peer) => drop(open.remove(&peer)),
+                Out::Close(peer) => {
+                    open.remove(&peer);
+                }
                 Out::Send(peer, _) if open.contains(&peer) && peer.0 >= PeerId::ACCEPTED => {
-                    server.give(Event::PeerDrained { peer });
+                    server.handle(Event::PeerDrained { peer });
                 }
                 Out::Send(..) => {}
             }
@@ -242,12 +251,12 @@ struct World {
     queue: VecDeque<(usize, u8, PeerId, Vec<u8>)>,
     me: usize,
     dialed: Vec<PeerId>,
-    taken: Vec<PeerId>,
+    accepted_peers: Vec<PeerId>,
     input: Vec<u8>,
 }
 
 impl World {
-    fn note(&mut self, kind: u8, conn: u8, bytes: &[u8]) {
+    fn record_event(&mut self, kind: u8, conn: u8, bytes: &[u8]) {
         let length = bytes.len().min(usize::from(u16::MAX));
         self.input.extend_from_slice(&[kind, conn]);
         self.input.extend_from_slice(&(length as u16).to_be_bytes());
@@ -255,52 +264,56 @@ impl World {
     }
 
     /// The name of a connection of the one that is looked at.
-    fn name(&mut self, peer: PeerId) -> u8 {
-        let (list, base) = match peer.0 >= PeerId::ACCEPTED {
-            true => (&mut self.taken, 0),
-            false => (&mut self.dialed, DIALED),
+    fn connection_number(&mut self, peer: PeerId) -> u8 {
+        let (list, base) = if peer.0 >= PeerId::ACCEPTED {
+            (&mut self.accepted_peers, 0)
+        } else {
+            (&mut self.dialed, FIRST_DIALED)
         };
-        let at = list.iter().position(|known| *known == peer).unwrap_or_else(|| {
+        let index = list.iter().position(|known| *known == peer).unwrap_or_else(|| {
             list.push(peer);
             list.len() - 1
         });
-        base + u8::try_from(at).expect("a short life")
+        base + u8::try_from(index).expect("a short life")
     }
 
     fn deliver(&mut self, to: usize, kind: u8, peer: PeerId, bytes: &[u8]) {
-        let peer_name = if to == self.me { Some(self.name(peer)) } else { None };
+        let recorded_number = if to == self.me { Some(self.connection_number(peer)) } else { None };
         let Some(server) = &mut self.servers[to] else { return };
         match kind {
-            ACCEPT_ELECTION => server.give(Event::PeerAccepted { peer, port: Port::Election }),
-            ACCEPT_QUORUM => server.give(Event::PeerAccepted { peer, port: Port::Quorum }),
-            CONNECTED => server.give(Event::PeerConnected { peer }),
-            BYTES => server.give(Event::PeerBytes { peer, bytes }),
-            _ => server.give(Event::PeerClosed { peer }),
+            ACCEPT_ELECTION => server.handle(Event::PeerAccepted { peer, port: Port::Election }),
+            ACCEPT_QUORUM => server.handle(Event::PeerAccepted { peer, port: Port::Quorum }),
+            CONNECTED => server.handle(Event::PeerConnected { peer }),
+            BYTES => server.handle(Event::PeerBytes { peer, bytes }),
+            _ => server.handle(Event::PeerClosed { peer }),
         }
-        if let Some(name) = peer_name {
-            self.note(kind, name, bytes);
+        if let Some(connection_number) = recorded_number {
+            self.record_event(kind, connection_number, bytes);
         }
-        self.carry(to);
+        self.flush_effects(to);
     }
 
-    fn carry(&mut self, from: usize) {
-        while let Some(server) = self.servers[from].as_mut().filter(|s| !s.out.is_empty()) {
-            for out in std::mem::take(&mut server.out) {
-                self.carry_out(from, out);
+    fn flush_effects(&mut self, from: usize) {
+        while let Some(server) = self.servers[from].as_mut().filter(|server| !server.out.is_empty())
+        {
+            for action in std::mem::take(&mut server.out) {
+                self.apply_effect(from, action);
             }
         }
     }
 
-    fn carry_out(&mut self, from: usize, out: Out) {
-        match out {
+    fn apply_effect(&mut self, from: usize, action: Out) {
+        match action {
             Out::Dial(peer, number, port) => {
                 if from == self.me {
-                    self.name(peer);
+                    self.connection_number(peer);
                 }
                 let to = number.wrapping_sub(1);
                 if self.servers.get(to).is_none_or(Option::is_none) {
-                    return self.queue.push_back((from, CLOSED, peer, Vec::new()));
+                    self.queue.push_back((from, CLOSED, peer, Vec::new()));
+                    return;
                 }
+
                 self.accepted += 1;
                 let other = PeerId(PeerId::ACCEPTED + self.accepted);
                 self.links.insert((from, peer), (to, other));
@@ -314,7 +327,7 @@ impl World {
                 self.queue.push_back((to, BYTES, other, bytes));
                 let server = self.servers[from].as_mut().expect("it has sent");
                 if peer.0 >= PeerId::ACCEPTED {
-                    server.give(Event::PeerDrained { peer });
+                    server.handle(Event::PeerDrained { peer });
                 }
             }
             Out::Close(peer) => {
@@ -327,30 +340,30 @@ impl World {
     }
 
     /// Lets things happen for some ms.
-    fn pass(&mut self, ms: usize) {
+    fn advance(&mut self, ms: usize) {
         for _ in 0..ms / TICK_MS as usize {
             while let Some((to, kind, peer, bytes)) = self.queue.pop_front() {
                 self.deliver(to, kind, peer, &bytes);
             }
-            for at in 0..COUNT {
-                if let Some(server) = &mut self.servers[at] {
+            for index in 0..SERVER_COUNT {
+                if let Some(server) = &mut self.servers[index] {
                     server.tick(TICK_MS);
-                    self.carry(at);
+                    self.flush_effects(index);
                 }
             }
-            self.note(TICK, 1, &[]);
+            self.record_event(TICK, 1, &[]);
         }
     }
 
-    fn client(&mut self, at: usize, frames: &[Vec<u8>]) {
+    fn client(&mut self, index: usize, frames: &[Vec<u8>]) {
         for frame in frames {
-            let Some(server) = &mut self.servers[at] else { return };
+            let Some(server) = &mut self.servers[index] else { return };
             server.client(0, frame);
-            self.carry(at);
-            if at == self.me {
-                self.note(CLIENT, 0, frame);
+            self.flush_effects(index);
+            if index == self.me {
+                self.record_event(CLIENT, 0, frame);
             }
-            self.pass(100);
+            self.advance(100);
         }
     }
 }
@@ -375,34 +388,39 @@ fn frames() -> Vec<Vec<u8>> {
 
 /// What happened to one server of an ensemble: an election, clients, the leader's end, another
 /// election, and one that comes late.
-fn recorded(me: usize) -> Vec<u8> {
-    let mut world = World {
-        servers: (1..=COUNT).map(|number| (number != 1).then(|| Server::new(number))).collect(),
+fn record_scenario(me: usize) -> Vec<u8> {
+    let mut network = World {
+        servers: (1..=SERVER_COUNT)
+            .map(|number| (number != 1).then(|| Server::new(number)))
+            .collect(),
         links: HashMap::new(),
         accepted: 0,
         queue: VecDeque::new(),
         me,
         dialed: Vec::new(),
-        taken: Vec::new(),
+        accepted_peers: Vec::new(),
         input: vec![me as u8],
     };
-    (0..COUNT).for_each(|at| world.carry(at));
-    world.pass(500);
-    world.client(2, &frames());
-    world.client(1, &frames());
-    if me != 0 {
-        world.servers[0] = Some(Server::new(1));
-        world.carry(0);
+
+    for index in 0..SERVER_COUNT {
+        network.flush_effects(index);
     }
-    world.pass(2_000);
-    world.client(1, &frames()[..2]);
-    assert!(world.servers[2].as_ref().is_some_and(|server| server.serving), "two make a quorum");
-    world.input
+    network.advance(500);
+    network.client(2, &frames());
+    network.client(1, &frames());
+    if me != 0 {
+        network.servers[0] = Some(Server::new(1));
+        network.flush_effects(0);
+    }
+    network.advance(2_000);
+    network.client(1, &frames()[..2]);
+    assert!(network.servers[2].as_ref().is_some_and(|server| server.serving), "two make a quorum");
+    network.input
 }
 
 /// What happened to the one that leads, and to one that follows.
 pub fn corpus() -> Vec<Vec<u8>> {
-    vec![recorded(1), recorded(2)]
+    vec![record_scenario(1), record_scenario(2)]
 }
 
 #[cfg(test)]

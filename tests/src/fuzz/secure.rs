@@ -8,16 +8,18 @@ use zk_secure::sasl::digest::{CLIENTS, Client, QUORUM, Server, Users};
 use zk_secure::sasl::principal::{Naming, Rules};
 use zk_secure::sasl::{ClientStep, Step, jaas};
 use zk_secure::tls::{self, ClientCertificates, Names, Settings};
+use zk_secure::trust::{List, Role, Trust};
 use zk_secure::{certificate, store};
 
 /// The user of these targets, and a password that no message may hold.
 const USER: &str = "ann";
 const PASSWORD: &str = "pw-of-ann";
 
-const JAAS: &str = "Server {\n  // users\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n  \
-     user_ann=\"pw-of-ann\" user_bob='x y';\n};\nClient {\n  com.sun.security.auth.module.Krb5LoginModule \
-     required useKeyTab=true keyTab=/etc/${name}.keytab principal=\"zk/h@R\";\n};\n";
-use zk_secure::trust::{List, Role, Trust};
+const JAAS: &str = "Server {\n  // users\n  \
+    org.apache.zookeeper.server.auth.DigestLoginModule required\n  \
+    user_ann=\"pw-of-ann\" user_bob='x y';\n};\nClient {\n  \
+    com.sun.security.auth.module.Krb5LoginModule \
+    required useKeyTab=true keyTab=/etc/${name}.keytab principal=\"zk/h@R\";\n};\n";
 
 const NAMES: &str =
     "RULE:[2:$1-$2@$0](.*-h@R)s/-h@R/x/g\nRULE:[1:$1@$0](a+b*@.*)s/@.*//L\nDEFAULT\nzk/h@R";
@@ -34,32 +36,34 @@ pub fn certificate(bytes: &[u8]) {
         assert!(!certificate::day(info.not_after).is_empty());
     }
     let mut trust = Trust::default();
-    List::read(bytes).into_iter().for_each(|list| trust.revoke(list));
+    if let Ok(list) = List::read(bytes) {
+        trust.revoke(list);
+    }
     assert!(trust.check(bytes, &[bytes.into()], Role::Client, 0).is_err(), "nothing is trusted");
 }
 
 /// One end of a connection, which has received these bytes and may get `step` of them at a time.
 struct Wire<'a> {
     bytes: &'a [u8],
-    step: usize,
+    chunk_size: usize,
 }
 
 impl Read for Wire<'_> {
-    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        let count = self.step.min(to.len()).min(self.bytes.len());
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.chunk_size.min(buffer.len()).min(self.bytes.len());
         if count == 0 {
             return Err(ErrorKind::WouldBlock.into());
         }
-        let (now, later) = self.bytes.split_at(count);
-        to[..count].copy_from_slice(now);
-        self.bytes = later;
+        let (chunk, rest) = self.bytes.split_at(count);
+        buffer[..count].copy_from_slice(chunk);
+        self.bytes = rest;
         Ok(count)
     }
 }
 
 impl Write for Wire<'_> {
-    fn write(&mut self, from: &[u8]) -> io::Result<usize> {
-        Ok(from.len())
+    fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
+        Ok(buffer.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -67,7 +71,7 @@ impl Write for Wire<'_> {
     }
 }
 
-static ENDS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
+static ENDPOINTS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
     let bytes = include_bytes!("../../fuzz/corpus/key_store/openssl.pem");
     let identity = store::identity(bytes, "").expect("a good store").value;
     let settings = Settings {
@@ -84,18 +88,19 @@ static ENDS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
 /// The first bytes of a connection, at a server and at a client: the result does not depend on how
 /// they are cut, and no handshake succeeds without the keys.
 pub fn tls_stream(bytes: &[u8]) {
-    let outcome = |mut sealed: tls::TlsStream, step: usize| {
-        let result = sealed.shake_hands(&mut Wire { bytes, step });
+    let outcome = |mut stream: tls::TlsStream, chunk_size: usize| {
+        let result = stream.shake_hands(&mut Wire { bytes, chunk_size });
         result.map_err(|error| error.to_string())
     };
-    let (server, client) = &*ENDS;
-    let at_server = outcome(server.open(), usize::MAX);
-    assert_ne!(at_server, Ok(true), "a recorded handshake is of no use");
-    assert_eq!(outcome(server.open(), 7), at_server);
+    let (server, client) = &*ENDPOINTS;
+    let server_result = outcome(server.open(), usize::MAX);
+    assert_ne!(server_result, Ok(true), "a recorded handshake is of no use");
+    assert_eq!(outcome(server.open(), 7), server_result);
+
     let open = || client.open("localhost").expect("a name");
-    let at_client = outcome(open(), usize::MAX);
-    assert_ne!(at_client, Ok(true), "a recorded handshake is of no use");
-    assert_eq!(outcome(open(), 7), at_client);
+    let client_result = outcome(open(), usize::MAX);
+    assert_ne!(client_result, Ok(true), "a recorded handshake is of no use");
+    assert_eq!(outcome(open(), 7), client_result);
 }
 
 fn users() -> Users {
@@ -105,10 +110,10 @@ fn users() -> Users {
 }
 
 /// A reason for the log: one line, and without the password.
-fn check_reason(reason: &str, given: &[u8]) {
+fn check_reason(reason: &str, input: &[u8]) {
     assert!(!reason.chars().any(char::is_control), "{reason:?}");
-    let was_given = String::from_utf8_lossy(given).contains(PASSWORD);
-    assert!(was_given || !reason.contains(PASSWORD), "{reason}");
+    let input_has_password = String::from_utf8_lossy(input).contains(PASSWORD);
+    assert!(input_has_password || !reason.contains(PASSWORD), "{reason}");
 }
 
 /// A token of DIGEST-MD5 for each end, as the one that decides: a client without the password is refused.
@@ -122,6 +127,7 @@ pub fn sasl_digest(token: &[u8]) {
         }
         assert!(matches!(server.step(&users(), token), Step::Refused(_)));
     }
+
     for service in [CLIENTS, QUORUM] {
         let mut client = Client::new(USER, PASSWORD, [9; 30], service);
         assert_eq!(client.step(&[]), ClientStep::Continue(Vec::new()));
@@ -146,11 +152,15 @@ pub fn jaas(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let property = |name: &str| (name == "name").then(|| "zk".to_owned());
     match jaas::parse(&text, &property) {
-        Ok(file) => file.sections.iter().for_each(|section| drop(Users::from_section(section))),
-        Err(fault) => {
+        Ok(file) => {
+            for section in &file.sections {
+                let _ = Users::from_section(section);
+            }
+        }
+        Err(error) => {
             let lines = text.split('\n').count();
-            assert!((1..=lines).contains(&fault.line) && fault.column > 0, "{fault}");
-            assert!(!fault.to_string().contains('\n'), "a refusal is one line");
+            assert!((1..=lines).contains(&error.line) && error.column > 0, "{error}");
+            assert!(!error.to_string().contains('\n'), "a refusal is one line");
         }
     }
     if let Err(reason) = Users::default().add_lines(&text) {
@@ -171,15 +181,17 @@ pub fn kerberos_names(bytes: &[u8]) {
 
 /// The tokens of an exchange that ends well.
 fn tokens() -> Vec<Vec<u8>> {
-    let (mut server, users) = (Server::new([7; 30]), users());
+    let mut server = Server::new([7; 30]);
+    let users = users();
     let mut client = Client::new(USER, PASSWORD, [9; 30], CLIENTS);
-    let (mut tokens, mut token) = (Vec::new(), Vec::new());
-    while let ClientStep::Continue(asked) = client.step(&token) {
-        token = match server.step(&users, &asked) {
-            Step::Continue(answer) | Step::Done { token: Some(answer), .. } => answer,
+    let mut tokens = Vec::new();
+    let mut token = Vec::new();
+    while let ClientStep::Continue(response) = client.step(&token) {
+        token = match server.step(&users, &response) {
+            Step::Continue(challenge) | Step::Done { token: Some(challenge), .. } => challenge,
             other => panic!("{other:?}"),
         };
-        tokens.extend([asked, token.clone()]);
+        tokens.extend([response, token.clone()]);
     }
     tokens
 }

@@ -18,30 +18,37 @@ use crate::scratch::Scratch;
 
 /// A client port sees the same items however the stream is cut, and takes no more than there is.
 pub fn client_stream(bytes: &[u8]) {
-    let whole = items(bytes, bytes.len().max(1));
-    assert_eq!(items(bytes, 7), whole);
+    let expected = items(bytes, bytes.len().max(1));
+    assert_eq!(items(bytes, 7), expected);
 }
 
 /// An HTTP request is read or refused, and its body never exceeds its bound or the input.
 pub fn http_request(bytes: &[u8]) {
     const BODY_BYTES_MAX: usize = 64;
-    let end =
-        bytes.windows(4).position(|four| four == b"\r\n\r\n").map_or(bytes.len(), |at| at + 4);
+    let end = bytes
+        .windows(4)
+        .position(|window| window == b"\r\n\r\n")
+        .map_or(bytes.len(), |offset| offset + 4);
     let Ok(request) = Request::parse(&bytes[..end]) else { return };
-    let (mut link, mut body) = (std::io::Cursor::new(bytes[end..].to_vec()), Vec::new());
-    let copied = Body::of(&request, &mut link).copy_to(&mut body, BODY_BYTES_MAX as u64);
+    let mut stream = std::io::Cursor::new(bytes[end..].to_vec());
+    let mut body = Vec::new();
+    let copied = Body::of(&request, &mut stream).copy_to(&mut body, BODY_BYTES_MAX as u64);
     assert!(body.len() <= BODY_BYTES_MAX.min(bytes.len() - end));
-    assert!(copied.map_or(true, |length| length == body.len() as u64));
+    if let Ok(length) = copied {
+        assert_eq!(length, body.len() as u64);
+    }
 }
 
 /// What comes out when `step` bytes arrive at a time.
-fn items(bytes: &[u8], step: usize) -> Vec<Vec<u8>> {
+fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
     const MAX: usize = 1 << 16;
     let mut framing = Framing::default();
-    let (mut out, mut kept, mut given) = (Vec::new(), Vec::new(), 0);
+    let mut out = Vec::new();
+    let mut buffer = Vec::new();
+    let mut delivered = 0;
     loop {
-        let (item, taken) = framing.next(&kept, MAX);
-        assert!(taken <= kept.len(), "more taken than there is");
+        let (item, consumed) = framing.next(&buffer, MAX);
+        assert!(consumed <= buffer.len(), "more taken than there is");
         match item {
             Item::Frame(body) => out.push(body.to_vec()),
             Item::Oversized(head, _) => out.push(head[..8].to_vec()),
@@ -56,17 +63,17 @@ fn items(bytes: &[u8], step: usize) -> Vec<Vec<u8>> {
             }
             Item::Wait(missing) => {
                 assert!(missing > 0);
-                kept.drain(..taken);
-                if given == bytes.len() {
+                buffer.drain(..consumed);
+                if delivered == bytes.len() {
                     return out;
                 }
-                let to = (given + step).min(bytes.len());
-                kept.extend_from_slice(&bytes[given..to]);
-                given = to;
+                let end = (delivered + chunk_size).min(bytes.len());
+                buffer.extend_from_slice(&bytes[delivered..end]);
+                delivered = end;
                 continue;
             }
         }
-        kept.drain(..taken);
+        buffer.drain(..consumed);
     }
 }
 
@@ -78,6 +85,7 @@ pub fn peer_sasl(bytes: &[u8]) {
     let logins = Logins { own, others: Others::DigestMd5(Arc::new(users)) };
     for port in [Port::Election, Port::Quorum] {
         let Ok(Some(length)) = exchange::opening_length(bytes, port) else { continue };
+
         let mut input = bytes[length..].to_vec();
         let mut party = Party::accepting(&logins).expect("the system has random numbers");
         while let Ok(Some(packet)) = Packet::take(&mut input) {
@@ -95,10 +103,11 @@ pub fn peer_sasl(bytes: &[u8]) {
 
 /// A file of settings is read or refused, by line.
 pub fn zoo_cfg(bytes: &[u8]) {
-    let lines = bytes.split(|b| matches!(b, b'\n' | b'\r')).count();
+    let lines = bytes.split(|byte| matches!(byte, b'\n' | b'\r')).count();
     if let Ok(entries) = parse_properties(bytes) {
         assert!(entries.iter().all(|entry| (1..=lines).contains(&entry.line)));
     }
+
     let home = Scratch::new("cfg");
     let file = home.path().join("zoo.cfg");
     std::fs::write(&file, bytes).expect("a file");
@@ -111,6 +120,6 @@ pub fn zoo_cfg(bytes: &[u8]) {
 /// Any moment can be printed, and a printed zxid is read as the same one.
 pub fn moment(bytes: &[u8]) {
     let Ok(moment) = Moment::parse(&String::from_utf8_lossy(bytes), 1 << 40) else { return };
-    let again = Moment::parse(&moment.to_string(), 0);
-    assert!(again == Ok(moment) || matches!(moment, Moment::Time(_)), "{moment:?}");
+    let reparsed = Moment::parse(&moment.to_string(), 0);
+    assert!(reparsed == Ok(moment) || matches!(moment, Moment::Time(_)), "{moment:?}");
 }

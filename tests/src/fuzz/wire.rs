@@ -14,17 +14,17 @@ use zkclient::session::{Config, Extra, Outcome, Session, WatchWish};
 /// A stream gives the same frames however it is looked at: whole, or as it grows.
 pub fn frame_cut(bytes: &[u8]) {
     const MAX: usize = 1 << 16;
-    let mut at = 0;
+    let mut offset = 0;
     loop {
-        let cut = frame::cut(&bytes[at..], MAX);
-        for shown in 0..(bytes.len() - at).min(64) {
-            match frame::cut(&bytes[at..at + shown], MAX) {
+        let cut = frame::cut(&bytes[offset..], MAX);
+        for available in 0..(bytes.len() - offset).min(64) {
+            match frame::cut(&bytes[offset..offset + available], MAX) {
                 Cut::Wait { missing } => assert!(missing > 0),
                 early => assert_eq!(early, cut, "a longer look changes what was seen"),
             }
         }
         match cut {
-            Cut::Frame { length } => at += 4 + length,
+            Cut::Frame { length } => offset += 4 + length,
             Cut::Wait { .. } | Cut::TooLong { .. } => return,
         }
     }
@@ -64,12 +64,15 @@ pub fn request(bytes: &[u8]) {
             request::PathIntRequest::decode(&mut reader).is_ok()
         }
         Op::SET_WATCHES | Op::SET_WATCHES2 => {
-            let two = header.op == Op::SET_WATCHES2;
-            request::SetWatchesRequest::decode(&mut reader, two).is_ok()
+            let is_version_2 = header.op == Op::SET_WATCHES2;
+            request::SetWatchesRequest::decode(&mut reader, is_version_2).is_ok()
         }
         Op::AUTH => request::AuthPacket::decode(&mut reader).is_ok(),
         Op::RECONFIG => request::ReconfigRequest::decode(&mut reader).is_ok(),
-        Op::MULTI | Op::MULTI_READ => return multi(reader.rest()),
+        Op::MULTI | Op::MULTI_READ => {
+            multi(reader.rest());
+            return;
+        }
         _ => request::decode_path(&mut reader).is_ok(),
     };
     assert!(!decoded || reader.rest().len() <= before);
@@ -104,9 +107,9 @@ pub fn acl_list(bytes: &[u8]) {
     let decoded = list.decode();
     let mut out = Vec::new();
     Acl::encode_list(&decoded, &mut out);
-    let again = Acl::decode_list(&mut Reader::new(&out)).expect("what was written");
+    let reparsed = Acl::decode_list(&mut Reader::new(&out)).expect("what was written");
     // Malformed text comes back as U+FFFD, and then stays.
-    assert_eq!(again.expect("not null"), decoded);
+    assert_eq!(reparsed.expect("not null"), decoded);
 }
 
 /// A path is accepted exactly when it follows the rules, which are written down here once more.
@@ -120,13 +123,13 @@ pub fn path(bytes: &[u8]) {
             || (0xfff0..=0xffff).contains(&c)
             || c > 0xffff
     };
-    let good = text == "/"
+    let is_valid = text == "/"
         || text.strip_prefix('/').is_some_and(|rest| {
             !text.chars().any(forbidden)
                 && rest.split('/').all(|name| !matches!(name, "" | "." | ".."))
         });
-    assert_eq!(paths::check(&text).is_ok(), good, "{text:?}");
-    if good && text != "/" {
+    assert_eq!(paths::check(&text).is_ok(), is_valid, "{text:?}");
+    if is_valid && text != "/" {
         let parent = paths::parent(&text).expect("a good path has a parent");
         assert_eq!(format!("{parent}/{}", paths::name(&text)), text);
     }
@@ -135,12 +138,16 @@ pub fn path(bytes: &[u8]) {
 /// A client that is answered with anything takes it or gives the connection up; every completion
 /// leaves exactly once, and what the bytes are cut into makes no difference.
 pub fn reply(bytes: &[u8]) {
-    let whole = answered(bytes, bytes.len().max(1));
-    assert_eq!(whole, answered(bytes, 3), "cut otherwise, the same bytes mean something else");
+    let expected = feed_session(bytes, bytes.len().max(1));
+    assert_eq!(
+        expected,
+        feed_session(bytes, 3),
+        "cut otherwise, the same bytes mean something else"
+    );
 }
 
 /// What a session makes of an answer: the state, and which completions left.
-fn answered(bytes: &[u8], piece: usize) -> (State, Vec<u32>) {
+fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
     let mut session: Session<u32, u32> = Session::new(Config::default());
     session.open();
     session.on_addresses(0, vec![([127, 0, 0, 1], 1).into()]);
@@ -150,26 +157,30 @@ fn answered(bytes: &[u8], piece: usize) -> (State, Vec<u32>) {
         session.submit(0, op, |_| (), extra, done as u32).expect("an empty queue takes it");
     }
     session.on_connected(0);
-    let (mut left, mut outcomes, mut tail) = (Vec::new(), Vec::new(), Vec::new());
-    for piece in bytes.chunks(piece) {
+
+    let mut completed = Vec::new();
+    let mut outcomes = Vec::new();
+    let mut tail = Vec::new();
+    for chunk in bytes.chunks(chunk_size) {
         if session.state() != State::Associating && !session.state().is_connected() {
             break;
         }
-        tail.extend_from_slice(piece);
-        let taken = session.on_bytes(1, &tail);
+        tail.extend_from_slice(chunk);
+        let consumed = session.on_bytes(1, &tail);
         session.take_outcomes(&mut outcomes);
         for outcome in outcomes.drain(..) {
             match outcome {
                 Outcome::Reply { done, body, .. } => {
                     assert!(body.end <= tail.len(), "a record outside the bytes");
-                    left.push(done);
+                    completed.push(done);
                 }
-                Outcome::Failed { done, .. } => left.push(done),
+                Outcome::Failed { done, .. } => completed.push(done),
                 _ => {}
             }
         }
-        tail.drain(..taken);
+        tail.drain(..consumed);
     }
+
     let state = session.state();
     session.close(2, 0, None).ok();
     session.on_timer(u64::MAX);
@@ -178,10 +189,10 @@ fn answered(bytes: &[u8], piece: usize) -> (State, Vec<u32>) {
         Outcome::Failed { done, .. } => Some(done),
         _ => None,
     });
-    let mut all: Vec<u32> = left.iter().copied().chain(failed).collect();
+    let mut all: Vec<u32> = completed.iter().copied().chain(failed).collect();
     all.sort_unstable();
     assert_eq!(all, [0, 1, 2], "each completion leaves once");
-    (state, left)
+    (state, completed)
 }
 
 /// A configuration that is taken is written so that it is read as the same one, and then stays.
@@ -193,8 +204,8 @@ pub fn ensemble(bytes: &[u8]) {
             several_addresses: flags & 2 != 0,
             secure_clients: flags & 4 != 0,
         };
-        let Ok(read) = Ensemble::parse(text, &rules) else { continue };
-        let written = read.to_string();
-        assert_eq!(Ensemble::parse(&written, &rules).as_ref(), Ok(&read), "{text:?}, {rules:?}");
+        let Ok(parsed) = Ensemble::parse(text, &rules) else { continue };
+        let written = parsed.to_string();
+        assert_eq!(Ensemble::parse(&written, &rules).as_ref(), Ok(&parsed), "{text:?}, {rules:?}");
     }
 }
