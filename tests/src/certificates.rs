@@ -1,4 +1,4 @@
-//! Certificates that a test makes for itself, as files: stored ones would expire.
+//! Generates certificate files for tests, because checked-in certificates would eventually expire.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -16,19 +16,20 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// The requested contents of a certificate.
 #[derive(Clone, Debug, Default)]
 pub struct Wish {
-    /// The common name; the organisation is `Example`.
+    /// The common name. The organization is always `Example`.
     pub name: String,
-    /// Host names, addresses and URIs.
+    /// The subject alternative names, which can be host names, IP addresses or URIs.
     pub hosts: Vec<String>,
-    /// Whether it may be shown by a server, and by a client; neither means no restriction.
+    /// Whether the certificate is valid for server and for client authentication, respectively. If
+    /// both are false, its usage is unrestricted.
     pub usage: (bool, bool),
-    /// Whether it has expired.
+    /// Whether to issue a certificate that has already expired.
     pub expired: bool,
-    /// For how many days it is good, and half of one more; 100 if that is of no interest.
+    /// The remaining validity in days, to which half a day is added. The default is 100 days.
     pub days: Option<u32>,
 }
 
-/// A CA in a folder.
+/// A certificate authority that writes the certificates it issues to a directory.
 pub struct Authority {
     dir: PathBuf,
     name: String,
@@ -36,7 +37,7 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Makes a CA, and writes its certificate into the folder as `NAME.pem`.
+    /// Creates a CA and writes its certificate to `NAME.pem` in `dir`.
     pub fn new(dir: &Path, name: &str) -> Authority {
         let mut params = params(name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -52,23 +53,23 @@ impl Authority {
         authority
     }
 
-    /// The file with the CA's certificate.
+    /// Returns the path of the CA certificate.
     pub fn path(&self) -> PathBuf {
         self.dir.join(format!("{}.pem", self.name))
     }
 
-    /// A server's certificate for this host by name and address, with its key, as `NAME.pem`.
+    /// Issues a server certificate for `localhost` and the loopback addresses.
     pub fn server(&self, name: &str) -> PathBuf {
         let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).to_vec();
         self.issue(Wish { name: name.to_owned(), hosts, ..Wish::default() })
     }
 
-    /// A client's certificate with its key, as `NAME.pem`; its id is `CN=NAME,O=Example`.
+    /// Issues a client certificate with the subject `CN=NAME,O=Example`.
     pub fn client(&self, name: &str) -> PathBuf {
         self.issue(Wish { name: name.to_owned(), usage: (false, true), ..Wish::default() })
     }
 
-    /// A certificate as wished for, with its key, as `NAME.pem`.
+    /// Issues a certificate, writes it and its private key to `NAME.pem`, and returns the path.
     pub fn issue(&self, spec: Wish) -> PathBuf {
         let mut params = params(&spec.name);
         let subject_alt_name = |host: &String| match host.parse::<IpAddr>() {
@@ -100,7 +101,7 @@ impl Authority {
         path
     }
 
-    /// A list that revokes this certificate, as `revoked.pem`.
+    /// Writes a CRL that revokes `certificate` to `revoked.pem`, and returns the path.
     pub fn revoke(&self, certificate: &Path) -> PathBuf {
         let bytes = std::fs::read(certificate).expect("it was issued");
         let identity = store::identity(&bytes, "").expect("a certificate with its key").value;

@@ -1,8 +1,8 @@
-//! Many clients in one thread, which count what they notice of elections and restarts.
+//! Runs many clients on one thread and records how elections and restarts affect them.
 //!
-//! Each has a znode. In each period it reads that with a watch, and writes it with the version that it
-//! expects. So a write that is lost or repeated, a reply out of order and a missing event are all errors.
-//! A client whose connection ends resumes its session at the same address.
+//! Once per period, each client reads its own znode with a watch and then writes it with the
+//! expected version. This detects lost or duplicated writes, reordered replies and missing watch
+//! events. A client that loses its connection resumes its session at the same address.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read, Write};
@@ -24,21 +24,21 @@ use crate::{record, wait};
 
 const TIMEOUT_MS: i32 = 30_000;
 
-/// What the clients of one address have noticed.
+/// Statistics for the clients of one server.
 #[derive(Clone, Debug, Default)]
 pub struct Noticed {
-    /// Connections that have ended after their handshake.
+    /// The number of connections that were closed after a completed handshake.
     pub closed: usize,
     pub errors: Vec<String>,
-    /// Periods whose requests were all answered.
+    /// The number of periods in which a client received all of its replies.
     pub periods: usize,
-    /// The longest time that one of them took.
+    /// The longest time that a client waited for the replies of one period.
     pub longest: Duration,
-    /// Clients that have a connection now.
+    /// The number of clients that are currently connected.
     open: usize,
 }
 
-/// The next frame that a client must get.
+/// The next frame that a client expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Due {
     Session,
@@ -54,7 +54,7 @@ struct Client {
     session: Option<ConnectResponse>,
     input: Vec<u8>,
     expected: VecDeque<Due>,
-    /// Unknown after a connection has ended.
+    /// The version of the client's znode, which is unknown after a disconnect.
     version: Option<i32>,
     sent_at: Option<Instant>,
 }
@@ -157,7 +157,7 @@ fn path(number: usize) -> String {
     format!("/crowd-{number}")
 }
 
-/// The running clients. They end when it is dropped.
+/// A group of running clients, which stop when this value is dropped.
 pub struct Crowd {
     count: usize,
     stats: Arc<Mutex<Vec<Noticed>>>,
@@ -166,7 +166,8 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// Spreads the clients over the addresses, and their requests over the period.
+    /// Starts `count` clients. They are distributed evenly across `addresses`, and their requests
+    /// are spread over `period`.
     pub fn start(addresses: &[SocketAddr], count: usize, period: Duration) -> Crowd {
         zk_agent::sys::limits::raise_open_files();
         let stats = Arc::new(Mutex::new(vec![Noticed::default(); addresses.len()]));
@@ -197,7 +198,7 @@ impl Crowd {
                 }
                 turns = turns_due;
 
-                // An interrupted poll has no events.
+                // An interrupted poll returns no events, so the error can be ignored.
                 let _ = poll.poll(&mut events, Some(Duration::from_millis(1)));
                 let mut stats = shared.lock().expect("no panic");
                 for Token(number) in events.iter().map(|event| event.token()) {
@@ -208,8 +209,10 @@ impl Crowd {
         Crowd { count, stats, stop, thread: Some(thread) }
     }
 
-    /// Waits until all are connected, and those of each address have finished half a period's requests.
-    /// Returns what they have noticed since the last call.
+    /// Returns the statistics for each address and resets them.
+    ///
+    /// This first waits until all clients are connected and the clients of each address have
+    /// completed half a period's worth of requests.
     pub fn take(&self) -> Vec<Noticed> {
         let lock_stats = || self.stats.lock().expect("no panic");
         let all_connected = |servers: &[Noticed]| {
@@ -245,7 +248,7 @@ impl Drop for Crowd {
 }
 
 impl Noticed {
-    /// Of several addresses, or several times, together.
+    /// Combines the statistics of several servers or several intervals.
     pub fn sum<'a>(all: impl IntoIterator<Item = &'a Noticed>) -> Noticed {
         let mut sum = Noticed::default();
         for stats in all {

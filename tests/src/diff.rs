@@ -1,13 +1,13 @@
-//! The differential test: one long random sequence of raw requests, sent in lock-step to two
-//! servers, and everything that comes back compared.
+//! The differential test, which sends the same random requests to two servers and compares their
+//! responses.
 //!
-//! What is compared: every reply and watch event of every session, in order, byte for byte, zxids
-//! included. What is made comparable first: session ids (by the order in which they were made),
-//! times (by the zxid that set them), and lists that have no order. See [`shape`].
+//! All replies and watch events are compared in order and byte for byte, including their zxids.
+//! Session IDs, timestamps and unordered lists may legitimately differ, so they are normalized
+//! first.
 //!
-//! Both servers begin empty and get the same requests in the same order. One session is busy at a
-//! time; its requests are pipelined and end with a ping, and then every other session is pinged, so
-//! that events have arrived before the next step.
+//! Both servers start with an empty database. In each step, one session sends a batch of pipelined
+//! requests followed by a ping. All other sessions then send a ping too, which ensures that their
+//! watch events arrive before the next step.
 
 pub mod text;
 pub mod shape;

@@ -1,8 +1,8 @@
-//! A replica driven by hand: no disk, no socket, no clock. Every event is chosen by a test, every
-//! effect is kept where a test can look at it.
+//! Drives a single replica without a disk, sockets or a clock.
 //!
-//! The driver plays the shell: it holds the log, decides how much is durable, collects snapshots and
-//! closes connections. [`chaos`] chooses events at random, [`model`] predicts their results.
+//! The test chooses every event and can inspect every effect. The driver takes the place of the
+//! shell: it stores the log, decides how much of it is durable, collects snapshots and closes
+//! connections. [`chaos`] generates random events, and [`model`] predicts the results of requests.
 
 pub mod chaos;
 pub mod expansion;
@@ -17,77 +17,73 @@ use zk_wire::{Code, Op, Stat, Zxid};
 
 use crate::raw::{Reply, request};
 
-/// An event that owns its bytes, so that it can be kept and given to two replicas.
+/// An event that owns its bytes, so that it can be stored and passed to several replicas.
 #[derive(Clone, Debug)]
 pub enum Stimulus {
     /// A client connects.
     Opened(u32),
-    /// A whole frame of a client.
+    /// A client sends a complete frame.
     Frame(u32, Vec<u8>),
-    /// The beginning of a frame that is too long.
+    /// A client sends the first bytes of an oversized frame.
     Oversized(u32, Vec<u8>),
-    /// A connection is gone.
+    /// A connection is closed.
     Closed(u32),
     /// The log is durable up to this zxid.
     Durable(Zxid),
-    /// Advances the monotonic and the wall clock by these ms, then ticks.
+    /// The monotonic clock and the wall clock advance by these numbers of milliseconds.
     Tick(i64, i64),
-    /// Whether the log has free space.
+    /// The disk reports whether it has space for the log.
     Room(bool),
-    /// A snapshot is asked for.
+    /// The shell requests a snapshot.
     SnapshotWanted,
-    /// A piece of it.
+    /// The shell requests the next piece of the snapshot, with this size limit in bytes.
     SnapshotSlice(usize),
-    /// It is on disk.
+    /// The snapshot has been written to disk.
     SnapshotTaken(Zxid),
-    /// It can't be written.
+    /// Writing the snapshot has failed.
     SnapshotFailed,
 }
 
-/// A snapshot as it was handed out.
+/// A snapshot that was collected from the replica's effects.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub zxid: Zxid,
-    /// Its pieces, in order.
     pub pieces: Vec<Vec<u8>>,
-    /// Whether the last piece is there.
+    /// Whether the last piece has been received.
     pub complete: bool,
 }
 
-/// A replica and what a shell would hold for it.
+/// A replica, together with the state that the shell would normally keep for it.
 #[derive(Debug)]
 pub struct Driver {
     pub replica: Replica,
-    /// What it was made with.
     pub config: Config,
-    /// The clocks.
     pub now: Now,
-    /// Every txn that was appended, in order; those of earlier lives first.
+    /// All appended transactions in order, including those from before a restart.
     pub log: Vec<(Zxid, Vec<u8>)>,
     /// The newest zxid that was reported as durable.
     pub durable: Zxid,
-    /// Bodies of the frames that were sent, until a test takes them.
+    /// The bodies of the frames that the replica has sent and the test has not yet consumed.
     pub sent: Vec<(ConnId, Vec<u8>)>,
-    /// Connections that are open.
     pub open: BTreeSet<u32>,
-    /// Connections that the replica wants closed.
+    /// The connections that the replica has asked to close.
     pub closing: BTreeSet<u32>,
-    /// Connections that are not to be read.
+    /// The connections on which the replica has paused reading.
     pub paused: BTreeSet<u32>,
-    /// The running snapshot, or the newest one.
+    /// The most recent snapshot, which may still be in progress.
     pub snapshot: Option<Snapshot>,
-    /// Effects of the last step.
+    /// The effects of the last step.
     pub effects: Effects,
 }
 
 impl Driver {
-    /// A fresh database.
+    /// Creates a driver with an empty database.
     pub fn new(config: Config, now: Now) -> Driver {
         let recovered = Loader::new(&config).finish();
         Driver::on(config, now, recovered, Vec::new())
     }
 
-    /// What was recovered, and the log that it came from.
+    /// Creates a driver from recovered state and the log from which that state was loaded.
     pub fn on(config: Config, now: Now, recovered: Recovered, log: Vec<(Zxid, Vec<u8>)>) -> Driver {
         let durable = recovered.tree.last_zxid();
         Driver {
@@ -105,12 +101,13 @@ impl Driver {
         }
     }
 
-    /// Zxid of the newest txn.
+    /// Returns the zxid of the last logged transaction.
     pub fn logged(&self) -> Zxid {
         self.replica.status().logged
     }
 
-    /// Gives the replica one event and records its effects, which stay in `effects`.
+    /// Passes one event to the replica and applies its effects, which remain available in
+    /// `effects`.
     pub fn step(&mut self, stimulus: &Stimulus) {
         if let Stimulus::Tick(mono_ms, wall_ms) = stimulus {
             self.now.mono_ms += mono_ms;
@@ -197,9 +194,9 @@ impl Driver {
         Reply::parse(&reply).header.code
     }
 
-    /// Makes everything durable, and removes the connections that the replica closed.
+    /// Makes the entire log durable and removes the connections that the replica has closed.
     pub fn settle(&mut self) {
-        // Requests that waited for their session may write more once it exists.
+        // Committing a new session releases its queued requests, which may append to the log again.
         while self.logged() > self.durable {
             self.step(&Stimulus::Durable(self.logged()));
         }
@@ -208,7 +205,7 @@ impl Driver {
         }
     }
 
-    /// Opens a connection and asks for a session on it, or for the one named.
+    /// Opens a connection and resumes `session_id` on it, or requests a new session if the ID is 0.
     pub fn connect(&mut self, conn: u32, session_id: i64) {
         self.step(&Stimulus::Opened(conn));
         let mut request = crate::raw::new_session(30_000);
@@ -221,7 +218,7 @@ impl Driver {
     }
 }
 
-/// Loads a snapshot, if one is given, and the txns of a log above it.
+/// Loads `snapshot`, if there is one, and replays the newer transactions from `log`.
 pub fn load(
     config: &Config,
     snapshot: Option<&Snapshot>,
@@ -242,42 +239,42 @@ pub fn load(
     Ok(loader.finish())
 }
 
-/// Everything about a znode that outlives a restart.
+/// The state of a znode that must survive a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Info {
-    /// As a client sees it.
+    /// The stat as reported to clients.
     pub stat: Stat,
-    /// Owner as it is stored, with the marks of containers and TTL znodes.
+    /// The stored `ephemeralOwner` value, which also marks container and TTL znodes.
     pub owner: i64,
-    /// Data; null is not empty.
+    /// The znode's data. `None` means null, which is distinct from empty data.
     pub data: Option<Vec<u8>>,
-    /// The ACL's jute bytes.
+    /// The Jute-encoded ACL.
     pub acl: Vec<u8>,
 }
 
-/// Everything about a database that outlives a restart.
+/// The state of a database that must survive a restart, in a form that is easy to compare.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Portrait {
-    /// Znodes by path; the root is the empty path.
+    /// All znodes by path. The root has the empty path.
     pub znodes: BTreeMap<String, Info>,
-    /// Sessions. Not their timeouts: one that is renewed with another timeout makes no txn of it.
+    /// The session IDs. Timeouts are excluded, because resuming a session can change its timeout
+    /// without a transaction.
     pub sessions: BTreeSet<i64>,
-    /// Paths of each session's ephemerals.
+    /// The paths of each session's ephemeral znodes.
     pub ephemerals: BTreeMap<i64, BTreeSet<String>>,
-    /// Containers and TTL znodes.
+    /// The paths of all container and TTL znodes.
     pub reapable: BTreeSet<String>,
-    /// Subtrees with quotas.
+    /// The root paths of the subtrees that have a quota.
     pub quotas: Vec<String>,
-    /// Digest of the tree.
     pub digest: u64,
-    /// Zxid of the last txn.
+    /// The zxid of the last applied transaction.
     pub zxid: Zxid,
-    /// Bytes of paths and data.
+    /// The total size of all paths and data.
     pub content_bytes: u64,
 }
 
 impl Portrait {
-    /// Of a tree and its sessions.
+    /// Captures the state of `tree` and asserts that its indexes are consistent.
     pub fn of(tree: &zk_core::tree::DataTree, sessions: BTreeSet<i64>) -> Portrait {
         let mut znodes = BTreeMap::new();
         tree.walk(|path, number| {
@@ -309,17 +306,17 @@ impl Portrait {
         }
     }
 
-    /// Of a running replica: what is applied.
+    /// Captures the state that a running replica has applied.
     pub fn of_replica(replica: &Replica) -> Portrait {
         Portrait::of(replica.tree(), replica.sessions().map(|(id, _)| id).collect())
     }
 
-    /// Of what was loaded.
+    /// Captures the state that recovery has loaded.
     pub fn of_recovered(recovered: &Recovered) -> Portrait {
         Portrait::of(&recovered.tree, recovered.sessions.keys().copied().collect())
     }
 
-    /// Panics with the first things that differ; a whole database is too much to read.
+    /// Asserts equality znode by znode, so that a failure does not print the entire database.
     pub fn assert_same(&self, other: &Portrait, context: &str) {
         for path in self.znodes.keys().chain(other.znodes.keys()) {
             assert_eq!(self.znodes.get(path), other.znodes.get(path), "{context}: {path:?}");

@@ -24,32 +24,33 @@ use crate::raw::Reply;
 use crate::server::{Kind, Options, Server};
 use crate::{four_letter, record, wait};
 
-/// Whether a server has logged that its tree differs from its leader's. Such a line is ignored from
-/// Apache's servers while they catch up or read their own files, because their snapshots are fuzzy;
-/// and from ours for a database on disk that came from one of those.
+/// Returns whether a log line reports that the server's tree differs from the leader's.
+///
+/// ZooKeeper's snapshots are fuzzy, so its mismatch reports during catch-up and recovery do not
+/// count. The same applies when zk-agent loads a database that came from ZooKeeper.
 fn is_mismatch(line: &str) -> bool {
     let from_zookeeper =
         line.contains("Digests are not matching") && line.contains("[CommitProcessor");
     from_zookeeper || line.contains("ensemble: digest_mismatch")
 }
 
-/// Servers of one ensemble, the first with id 1.
+/// The servers of one ensemble. The server at index 0 has ID 1.
 #[derive(Debug)]
 pub struct Ensemble {
-    /// The processes.
     pub servers: Vec<Server>,
-    /// Their places in the list of servers.
+    /// The ID, role and addresses of each server.
     pub members: Vec<Member>,
     log_archive: Witness,
 }
 
 impl Ensemble {
-    /// Starts one server per role (`participant` or `observer`), with further lines of zoo.cfg.
+    /// Starts one server for each pair of kind and role, adding `lines` to its zoo.cfg.
     pub fn start(kinds: &[(Kind, &'static str)], lines: &[&str]) -> Ensemble {
         Ensemble::start_with(&Member::all(kinds), |_, options| options.lines(lines))
     }
 
-    /// Starts the members, each with the options that `with` adds for its index, and waits for nothing.
+    /// Starts `members` without waiting for them. `configure` adjusts the options of the member at
+    /// each index.
     pub fn start_with(
         members: &[Member],
         mut configure: impl FnMut(usize, Options) -> Options,
@@ -60,26 +61,26 @@ impl Ensemble {
         Ensemble { servers, members: members.to_vec(), log_archive: Witness::default() }
     }
 
-    /// What a server has printed since it had printed `from` bytes.
+    /// Returns a server's output, starting at the byte `offset`.
     pub fn printed(&self, index: usize, offset: usize) -> String {
         self.servers[index].output().get(offset..).unwrap_or_default().to_owned()
     }
 
-    /// Where a server keeps its data.
+    /// Returns the data directory of a server.
     pub fn data_dir(&self, index: usize) -> PathBuf {
         self.servers[index].home().join("data")
     }
 
-    /// Restarts a killed server, without waiting. Its log is saved for the final check, because a
-    /// received database may replace it.
+    /// Kills and restarts a server without waiting for it. Its log is first saved for the final
+    /// check, because a snapshot from the leader may replace it.
     pub fn respawn(&mut self, index: usize) {
         self.servers[index].kill();
         self.save_log(index);
         self.servers[index].respawn();
     }
 
-    /// Restarts a server as a service manager does: it ends in order, and starts with its settings as they
-    /// are on the disk now. Waits for nothing.
+    /// Stops a server gracefully and restarts it with the configuration files that are on disk, as
+    /// a service manager would. Does not wait for the server to become ready.
     pub fn restart_as_left(&mut self, index: usize) {
         self.servers[index].terminate();
         self.save_log(index);
@@ -90,12 +91,12 @@ impl Ensemble {
         self.log_archive.take(&Left::of(&self.data_dir(index)));
     }
 
-    /// Records that no later txn of this txn's epoch was committed.
+    /// Records that `zxid` is the last committed transaction of its epoch.
     pub fn set_end(&mut self, zxid: i64) {
         self.log_archive.set_end(zxid);
     }
 
-    /// Deletes all data of a stopped server except its id.
+    /// Deletes all data of a stopped server except its `myid` file.
     pub fn wipe(&mut self, index: usize) {
         assert!(!self.servers[index].runs(), "the disk of a running server is wiped");
         self.save_log(index);
@@ -104,23 +105,24 @@ impl Ensemble {
         }
     }
 
-    /// Where the clients of a server connect.
+    /// Returns the client address of a server.
     pub fn address(&self, index: usize) -> SocketAddr {
         self.servers[index].address()
     }
 
-    /// The mode of a server; `None` when it doesn't serve.
+    /// Returns the mode of a server, or `None` if it is not serving clients.
     pub fn mode(&self, index: usize) -> Option<String> {
         four_letter::mode(self.address(index))
     }
 
-    /// The epoch of a server that serves. Each election begins a new one.
+    /// Returns the current epoch of a server, which must be serving clients.
     pub fn epoch(&self, index: usize) -> i64 {
         let mut conn = Conn::open(self.address(index));
         conn.call(Op::CLOSE_SESSION, &[]).header.zxid.0 >> 32
     }
 
-    /// Creates a znode through whichever of these takes it first; returns how long that took.
+    /// Tries to create a znode on each of the given servers until one succeeds, and returns the
+    /// elapsed time.
     pub fn first_write(&self, indexes: &[usize], path: &str) -> Duration {
         let started = Instant::now();
         wait::until("a write", || {
@@ -130,17 +132,17 @@ impl Ensemble {
         started.elapsed()
     }
 
-    /// What all servers have printed.
+    /// Returns the combined output of all servers.
     pub fn output(&self) -> String {
         self.servers.iter().map(|server| server.output() + "\n").collect()
     }
 
-    /// The one that leads, if there is one.
+    /// Returns the index of the leader, if there is one.
     pub fn leader(&self) -> Option<usize> {
         (0..self.servers.len()).find(|index| self.mode(*index).as_deref() == Some("leader"))
     }
 
-    /// Waits until this holds.
+    /// Waits until `condition` returns true.
     #[track_caller]
     pub fn wait_until(
         &mut self,
@@ -150,10 +152,7 @@ impl Ensemble {
         wait::until(description, || condition(self));
     }
 
-    /// No server has printed that its tree is not its leader's.
-    ///
-    /// # Panics
-    /// When one has, with its output.
+    /// Asserts that no server has logged a digest mismatch.
     pub fn assert_no_mismatch(&self) {
         for server in &self.servers {
             let output = server.output();
@@ -161,11 +160,11 @@ impl Ensemble {
         }
     }
 
-    /// Ends all servers and compares what clients saw with the remaining logs.
+    /// Kills all servers and checks the clients' observations against the transaction logs.
     ///
     /// # Panics
-    /// When the logs contradict each other or the clients, or a server has found that its tree is
-    /// not its leader's.
+    /// Panics if the logs contradict each other or the clients, or if a server has logged a digest
+    /// mismatch.
     pub fn verify(mut self, entries: Vec<Entry>, promises: &Promises) -> Summary {
         for server in &mut self.servers {
             server.kill();
@@ -176,7 +175,8 @@ impl Ensemble {
         load::verify(entries, &self.log_archive.finish(&final_logs), promises)
     }
 
-    /// Waits until `count` servers serve, one of them as leader; returns the leader.
+    /// Waits until at least `count` servers, including a leader, are serving clients. Returns the
+    /// index of the leader.
     pub fn wait_serving(&mut self, count: usize) -> usize {
         let mut leader = None;
         let serving = |ensemble: &mut Ensemble| {
@@ -190,7 +190,8 @@ impl Ensemble {
     }
 }
 
-/// Creates a znode over a connection of its own; `None` when the server doesn't serve or goes away.
+/// Creates a znode using a new session. Returns `None` if the server is not serving clients or
+/// closes the connection.
 pub fn try_create(address: SocketAddr, path: &str, data: &[u8]) -> Option<Code> {
     let mut conn = Conn::try_open(address)?;
     conn.send(Op::CREATE, &record::create(path, data, 0));

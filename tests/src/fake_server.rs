@@ -1,4 +1,4 @@
-//! A server that sends arbitrary bytes, which a client must survive.
+//! A server that sends arbitrary bytes, for testing that clients tolerate invalid responses.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -7,8 +7,10 @@ use std::time::Duration;
 use crate::ports::free_address;
 use crate::rng::Rng;
 
-/// A server that answers a connection at random: nothing, garbage, a handshake and then garbage,
-/// each in pieces, now and then slowly; and hangs up at any moment.
+/// Starts a server that responds randomly, and returns its address.
+///
+/// Each connection receives nothing, garbage, or a valid handshake followed by garbage. The bytes
+/// are sent in small chunks with occasional delays, and the connection is then closed.
 pub fn hostile(seed: u64) -> SocketAddr {
     let listener = TcpListener::bind(free_address()).expect("a free port");
     let address = listener.local_addr().unwrap();
@@ -31,7 +33,7 @@ fn send_garbage(mut stream: TcpStream, seed: u64) {
 
     let mut bytes = Vec::new();
     if rng.below(4) > 0 {
-        // A valid handshake, so that the client parses the bytes after it.
+        // Start with a valid handshake, so that the client parses the bytes that follow.
         bytes.extend_from_slice(&37u32.to_be_bytes());
         bytes.extend_from_slice(&[0, 0, 0, 0, 0, 0, 1, 0x90, 0, 0, 0, 0, 0, 0, 0, 7]);
         bytes.extend_from_slice(&16u32.to_be_bytes());
@@ -42,7 +44,8 @@ fn send_garbage(mut stream: TcpStream, seed: u64) {
         match rng.below(4) {
             0 => bytes.extend((0..rng.below(64)).map(|_| rng.next_u64() as u8)),
             kind => {
-                // A frame with a plausible header: xids of requests, events, pings, identities.
+                // Send a frame with a plausible xid, such as that of a request, a watch event or a
+                // ping.
                 let xid = [1i32, 2, -1, -2, -4, -8][rng.below(6)] + (kind == 3) as i32;
                 let length = 16 + rng.below(80) as u32;
                 bytes.extend_from_slice(&length.to_be_bytes());

@@ -1,4 +1,4 @@
-//! A server and sessions on it, for tests that read like the checklist of the protocol.
+//! Helpers for protocol tests that start a server and send requests on a session.
 
 use std::collections::VecDeque;
 use std::net::{SocketAddr, TcpStream};
@@ -13,64 +13,65 @@ use crate::server::{Kind, Options, Server};
 use crate::wait;
 use crate::wait::DEADLINE;
 
-/// A server of the kind that is under test.
+/// Starts the server that `ZK_TEST_TARGET` selects, with default options.
 pub fn server() -> Server {
     server_with(|options| options)
 }
 
-/// As [`server`], with options of one's own.
+/// Like [`server`], but lets `configure` adjust the options.
 pub fn server_with(configure: impl FnOnce(Options) -> Options) -> Server {
     Server::start(configure(Options::new(Kind::from_env())))
 }
 
-/// A watch event, flat.
+/// A watch event that a session has received.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Event {
-    /// 1 created, 2 deleted, 3 data changed, 4 children changed.
+    /// The event type: 1 for created, 2 for deleted, 3 for data changed and 4 for children changed.
     pub kind: i32,
-    /// Where.
     pub path: String,
-    /// The zxid of the header.
+    /// The zxid from the reply header.
     pub zxid: i64,
 }
 
-/// A session on a connection, one request at a time or pipelined.
+/// A connection with an established session. Requests can be sent one at a time or pipelined.
 #[derive(Debug)]
 pub struct Conn {
-    /// The bytes.
     pub raw: Raw,
-    /// What the handshake gave.
+    /// The server's response to the handshake.
     pub session: ConnectResponse,
     events: VecDeque<Event>,
     next_xid: i32,
 }
 
 impl Conn {
-    /// A new session of 30 s.
+    /// Opens a new session with a timeout of 30 seconds.
     pub fn open(address: SocketAddr) -> Conn {
         Conn::with(address, &new_session(30_000)).expect("a new session is granted")
     }
 
-    /// A new session of 10 s; `None` when the server does not listen or does not serve.
+    /// Opens a new session with a timeout of 10 seconds. Returns `None` if the server is not
+    /// listening or not serving clients.
     pub fn try_open(address: SocketAddr) -> Option<Conn> {
         let mut raw = Raw::over(TcpStream::connect(address).ok()?);
         let session = raw.handshake(&new_session(10_000))?;
         Some(Conn::over(raw, session))
     }
 
-    /// A session by a handshake of one's own; `None` when the server closes without an answer.
+    /// Connects with a custom handshake. Returns `None` if the server closes the connection without
+    /// responding.
     pub fn with(address: SocketAddr, request: &ConnectRequest<'_>) -> Option<Conn> {
         let mut raw = Raw::try_open(address)?;
         let session = raw.handshake(request)?;
         Some(Conn::over(raw, session))
     }
 
-    /// A session that was granted on this connection already.
+    /// Wraps a connection whose handshake is already complete.
     pub fn over(raw: Raw, session: ConnectResponse) -> Conn {
         Conn { raw, session, events: VecDeque::new(), next_xid: 1 }
     }
 
-    /// The same session on a new connection; its `session_id` is 0 when it was refused.
+    /// Resumes a session on a new connection. If the server rejects the session, the `session_id`
+    /// of the result is 0.
     pub fn reattach(address: SocketAddr, old: &ConnectResponse, timeout_ms: i32) -> Option<Conn> {
         let request = ConnectRequest {
             session_id: old.session_id,
@@ -80,7 +81,7 @@ impl Conn {
         Conn::with(address, &request)
     }
 
-    /// Sends without waiting; returns the xid.
+    /// Sends a request without waiting for the reply, and returns its xid.
     pub fn send(&mut self, op: Op, record: &[u8]) -> i32 {
         let xid = match op {
             Op::PING => xid::PING,
@@ -95,20 +96,20 @@ impl Conn {
         xid
     }
 
-    /// The next reply; events that come before it are kept.
+    /// Returns the next reply, queuing any watch events that precede it.
     pub fn receive(&mut self) -> Reply {
         self.receive_or_end().expect("a reply, and the server closed the connection")
     }
 
-    /// As [`Conn::receive`], `None` when the server has closed.
+    /// Returns the next reply, or `None` if the server has closed the connection.
     pub fn receive_or_end(&mut self) -> Option<Reply> {
         self.answer_within(DEADLINE).expect("a reply or the end within the patience of a test")
     }
 
-    /// As [`Conn::receive_or_end`].
+    /// Returns the next reply, or `None` if the server has closed the connection.
     ///
     /// # Errors
-    /// When neither came in time.
+    /// Fails if the server is silent for longer than `limit`.
     pub fn answer_within(&mut self, limit: Duration) -> Result<Option<Reply>, Late> {
         loop {
             let Some(frame) = self.raw.frame_within(limit)? else { return Ok(None) };
@@ -124,7 +125,7 @@ impl Conn {
         }
     }
 
-    /// Sends and waits; the xid is checked.
+    /// Sends a request, waits for the reply, and asserts that the xids match.
     pub fn call(&mut self, op: Op, record: &[u8]) -> Reply {
         let xid = self.send(op, record);
         let reply = self.receive();
@@ -132,7 +133,7 @@ impl Conn {
         reply
     }
 
-    /// The error number of the answer; on an error nothing may follow the header.
+    /// Sends a request and returns its result code. Asserts that an error reply has no body.
     pub fn code(&mut self, op: Op, record: &[u8]) -> Code {
         let reply = self.call(op, record);
         if reply.header.code != Code::OK {
@@ -141,26 +142,26 @@ impl Conn {
         reply.header.code
     }
 
-    /// The record of an answer that must be OK.
+    /// Sends a request that must succeed, and returns the body of the reply.
     pub fn ok(&mut self, op: Op, record: &[u8]) -> Vec<u8> {
         let reply = self.call(op, record);
         assert_eq!(reply.header.code, Code::OK, "{op:?}");
         reply.record
     }
 
-    /// Creates with the open ACL and returns the path of the answer.
+    /// Creates an empty znode with the open ACL, and returns the path that the server assigned.
     pub fn create(&mut self, path: &str, flags: i32) -> String {
         let body = self.ok(Op::CREATE, &crate::record::create(path, b"", flags));
         Reader::new(&body).string("path").expect("a path").into_owned()
     }
 
-    /// The stat of a znode that must be there.
+    /// Returns the stat of a znode, which must exist.
     pub fn stat(&mut self, path: &str) -> Stat {
         let body = self.ok(Op::EXISTS, &crate::record::path_watch(path, false));
         Stat::decode(&mut Reader::new(&body)).expect("a stat")
     }
 
-    /// Data and stat of a znode that must be there.
+    /// Returns the data and stat of a znode, which must exist.
     pub fn data(&mut self, path: &str) -> (Option<Vec<u8>>, Stat) {
         let body = self.ok(Op::GET_DATA, &crate::record::path_watch(path, false));
         let mut reader = Reader::new(&body);
@@ -168,30 +169,31 @@ impl Conn {
         (data, Stat::decode(&mut reader).expect("a stat"))
     }
 
-    /// The names of the children, sorted.
+    /// Returns the sorted names of a znode's children.
     pub fn children(&mut self, path: &str) -> Vec<String> {
         let body = self.ok(Op::GET_CHILDREN, &crate::record::path_watch(path, false));
         sorted_strings(&body)
     }
 
-    /// The events that came before now, in order: those kept so far and those before a pong.
+    /// Takes all watch events that the server has sent so far, using a ping to flush any that are
+    /// still in flight.
     pub fn events(&mut self) -> Vec<Event> {
         let pong = self.call(Op::PING, &[]);
         assert_eq!(pong.header.code, Code::OK);
         self.events.drain(..).collect()
     }
 
-    /// As [`Conn::events`], kinds and paths only.
+    /// Like [`Self::events`], but returns only the type and path of each event.
     pub fn happened(&mut self) -> Vec<(i32, String)> {
         self.events().into_iter().map(|event| (event.kind, event.path)).collect()
     }
 
-    /// Events that came with the replies so far, without asking for more.
+    /// Takes the watch events that have already been received, without contacting the server.
     pub fn kept(&mut self) -> Vec<Event> {
         self.events.drain(..).collect()
     }
 
-    /// The next event, waiting for it; pings go on meanwhile.
+    /// Pings the server until a watch event arrives, and returns the event.
     pub fn wait_event(&mut self) -> Event {
         wait::value("a watch event", || {
             if self.events.is_empty() {
@@ -202,7 +204,7 @@ impl Conn {
     }
 }
 
-/// A vector of strings as the first thing of a record, sorted.
+/// Decodes the string vector at the start of `record` and sorts it.
 pub fn sorted_strings(record: &[u8]) -> Vec<String> {
     let list = Reader::new(record).strings("strings").expect("strings").unwrap_or_default();
     let mut list: Vec<String> = list.into_iter().map(|text| text.into_owned()).collect();
@@ -210,8 +212,7 @@ pub fn sorted_strings(record: &[u8]) -> Vec<String> {
     list
 }
 
-/// The (type, error) pairs of a reply to multi or multiRead. Records between are skipped by what the
-/// type says.
+/// Returns the type and error code of each result in a `multi` or `multiRead` reply.
 pub fn multi_results(record: &[u8]) -> Vec<(i32, i32)> {
     let mut reader = Reader::new(record);
     let mut results = Vec::new();
@@ -251,7 +252,7 @@ pub fn stat_of(record: &[u8]) -> Stat {
     Stat::decode(&mut Reader::new(record)).expect("a stat")
 }
 
-/// The path and the stat of an answer to create2 and its variants.
+/// Decodes the path and stat from the reply to `create2` or one of its variants.
 pub fn created(record: &[u8]) -> (String, Stat) {
     let mut reader = Reader::new(record);
     let path = reader.string("path").expect("a path").into_owned();

@@ -1,8 +1,11 @@
-//! Fuzz targets: plain functions of bytes that panic when something is wrong. `fuzz_smoke` runs them
-//! on the corpus and on seeded mutations of it; the crate in `tests/fuzz/` gives them to libFuzzer.
+//! Fuzz targets, which take arbitrary bytes and panic if they detect a bug.
 //!
-//! Each target states its rule. Code that reads untrusted bytes must not panic or reserve more than
-//! it was given; code that reads our own files must never return data that was not written.
+//! `fuzz_smoke` runs the targets on the corpus and on seeded mutations of it. The crate in
+//! `tests/fuzz/` runs them under libFuzzer.
+//!
+//! Each target documents the property that it checks. In general, a parser of untrusted input must
+//! not panic or reserve memory for data that has not arrived, and a reader of data files must never
+//! return data that was not written.
 
 pub mod base;
 pub mod wire;
@@ -15,10 +18,10 @@ pub mod handover;
 
 use crate::rng::Rng;
 
-/// A target: its name, which is that of its corpus, and the function.
+/// The name and function of a fuzz target. The name also identifies its corpus directory.
 pub type Target = (&'static str, fn(&[u8]));
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: &[Target] = &[
     ("frame_cut", wire::frame_cut),
     ("request", wire::request),
@@ -50,7 +53,8 @@ pub const TARGETS: &[Target] = &[
     ("kerberos_names", secure::kerberos_names),
 ];
 
-/// One mutation of an input: bytes flipped, set, cut out, doubled or put between.
+/// Returns a copy of `input` in which random bytes are flipped, overwritten, removed, duplicated or
+/// inserted.
 pub fn mutate(rng: &mut Rng, input: &[u8]) -> Vec<u8> {
     let mut out = input.to_vec();
     for _ in 0..1 + rng.below(4) {
@@ -63,7 +67,7 @@ pub fn mutate(rng: &mut Rng, input: &[u8]) -> Vec<u8> {
                 let value: i32 = *rng.pick(&boundaries);
                 out[offset..offset + 4].copy_from_slice(&value.to_be_bytes());
             }
-            // Zxids, epochs, sessions: the largest, the smallest, and the last epoch that there is.
+            // Use boundary values for zxids, epochs and session IDs.
             7 if offset + 8 <= out.len() => {
                 let boundaries =
                     [i64::MAX, i64::MIN, -1, 0x7fff_ffff, 0x7fff_ffff_0000_0000, 0x7fff_fffe << 32];
@@ -91,7 +95,7 @@ pub fn mutate(rng: &mut Rng, input: &[u8]) -> Vec<u8> {
     out
 }
 
-/// The corpus of a target.
+/// Generates the seed inputs for `target`.
 pub fn corpus(target: &str) -> Vec<Vec<u8>> {
     match target {
         "peer_stream" => peer::corpus(),

@@ -1,9 +1,8 @@
-//! Support for the tests that span crates: servers as processes, a raw client that sends any bytes,
-//! seeded randomness, and the machinery of the differential test and of the fuzz targets.
+//! Support code for tests that span several crates.
 //!
-//! May touch everything of ours and start processes on loopback; nothing of ours may import it.
-//!
-//! A module uses only those that are declared above it.
+//! This crate provides server processes, a raw protocol client, the simulator, the differential
+//! test and the fuzz targets. It may depend on any crate in the workspace, but no product crate may
+//! depend on it. Each module uses only the modules declared before it.
 #![forbid(unsafe_code)]
 
 pub mod rng;

@@ -1,7 +1,7 @@
-//! A proxy that acts on chosen messages of a client: it loses them, or ends the session there.
+//! A proxy that injects faults, such as connection loss or session expiry, at selected messages.
 //!
-//! Requests and their replies are counted together, those with positive xids only. Each new connection goes
-//! to the next server.
+//! Requests and replies are numbered in one sequence, which excludes handshakes and messages with
+//! negative xids. New connections are forwarded to the servers in round-robin order.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -13,17 +13,17 @@ use zk_wire::{Op, Reader};
 
 use crate::fixture::Conn;
 
-/// Runs that go on side by side.
+/// The number of test cases that run concurrently.
 const CONCURRENT_CASES: usize = 16;
 
-/// What happens at a chosen message.
+/// The fault to inject at a selected message.
 #[derive(Clone)]
 pub enum Mishap {
-    /// The connection is cut in its place.
+    /// Drops the message and closes the connection.
     Loss,
-    /// The same, and the session has ended when the client returns.
+    /// Like `Loss`, but also ends the session before the client reconnects.
     Expiry,
-    /// This is called, and the message goes on.
+    /// Calls the function and then forwards the message.
     Call(Arc<dyn Fn() + Send + Sync>),
 }
 
@@ -32,22 +32,24 @@ struct Shared {
     fault_points: Vec<usize>,
     fault: Mishap,
     count: AtomicUsize,
-    /// It is locked while the session is ended, so that its client does not return too early.
+    /// The client's session. The lock is held while the session is being closed, which prevents the
+    /// client from reconnecting too early.
     session: Mutex<Option<ConnectResponse>>,
     is_stopped: AtomicBool,
 }
 
-/// The proxy. It takes no more connections once it is dropped.
+/// A running proxy, which stops accepting connections when it is dropped.
 pub struct Proxy {
-    /// Where the client connects.
+    /// The address to which the client should connect.
     pub address: SocketAddr,
-    /// A path that no other run uses.
+    /// A znode path that is unique to this proxy.
     pub path: String,
     shared: Arc<Shared>,
 }
 
 impl Shared {
-    /// Whether the connection goes on with this message.
+    /// Counts a message and injects the fault if the message is selected. Returns whether to
+    /// forward the message.
     fn on_message(&self) -> bool {
         if !self.fault_points.contains(&self.count.fetch_add(1, SeqCst)) {
             return true;
@@ -94,7 +96,7 @@ impl Shared {
 }
 
 impl Proxy {
-    /// Starts a proxy that acts at the messages with these numbers.
+    /// Starts a proxy that injects `fault` at the message numbers in `fault_points`.
     pub fn start(servers: &[SocketAddr], fault_points: &[usize], fault: Mishap) -> Proxy {
         static RUNS: AtomicUsize = AtomicUsize::new(0);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -129,7 +131,7 @@ impl Proxy {
         proxy
     }
 
-    /// The number of messages so far.
+    /// Returns the number of messages counted so far.
     pub fn count(&self) -> usize {
         self.shared.count.load(SeqCst)
     }
@@ -138,20 +140,22 @@ impl Proxy {
 impl Drop for Proxy {
     fn drop(&mut self) {
         self.shared.is_stopped.store(true, SeqCst);
-        // This wakes the thread that accepts.
+        // Wake up the thread that is blocked in `accept`.
         drop(TcpStream::connect(self.address));
     }
 }
 
-/// Calls `run` without a chosen message, where it returns their number. Then with each one, and with
-/// `pairs` also with each pair.
+/// Runs a scenario once for each message at which a fault could occur.
+///
+/// `run` is first called without fault points and must return the number of messages. It is then
+/// called with each message number and, if `pairs` is true, with each pair of numbers.
 pub fn for_each_message(pairs: bool, run: impl Fn(&[usize]) -> usize + Sync) {
     let count = run(&[]);
     assert!(count >= 2, "{count} messages");
     let mut cases: Vec<_> = (0..count).map(|first| vec![first]).collect();
     if pairs {
         for first in 0..count {
-            // A repetition adds messages.
+            // The retry after the first fault adds up to four messages.
             cases.extend((first + 1..count + 4).map(|second| vec![first, second]));
         }
     }

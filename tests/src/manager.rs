@@ -1,5 +1,7 @@
-//! The part of a service manager that keeps a server's connections and state between two processes.
-//! `tests/hosts` has the same under a real systemd.
+//! Emulates systemd's file descriptor store, which preserves a server's connections and state
+//! across a restart.
+//!
+//! The tests in `tests/hosts` cover the same feature with a real systemd.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -16,19 +18,19 @@ use zk_agent::sys::pass_fds;
 
 use crate::process;
 
-/// What a stopped server has left.
+/// The connections and state that a stopped server has stored with the service manager.
 #[derive(Debug, Default)]
 pub struct Kept {
     pub connection: Option<OwnedFd>,
     pub state: Option<Vec<u8>>,
 }
 
-/// Listens on `notify` in a server's folder.
+/// A fake service manager that listens on the `notify` socket in a server's directory.
 #[derive(Debug)]
 pub struct Manager {
     home: PathBuf,
     stored: Arc<Mutex<Kept>>,
-    /// Gets a message when the thread has read `SYNC`.
+    /// Receives a message each time the listener thread has processed `SYNC`.
     synced: Mutex<Receiver<()>>,
 }
 
@@ -73,15 +75,17 @@ impl Manager {
         UnixDatagram::unbound()?.send_to(text.as_bytes(), self.home.join("notify"))
     }
 
-    /// Takes what is kept after all that the server has sent until now.
+    /// Waits until all notifications sent so far have been processed, and takes the stored data.
     pub fn take(&self) -> Kept {
         self.send("SYNC").expect("the thread listens");
         self.synced.lock().expect("no panic").recv().expect("the thread answers");
         std::mem::take(&mut self.stored.lock().expect("no panic"))
     }
 
-    /// The command that runs `program` with what was kept. As with systemd, that stays kept until the server
-    /// has it removed. Only a shell knows the id that the process will have.
+    /// Returns a command that runs `program` and passes `stored` to it.
+    ///
+    /// As with systemd, the data remains in the store until the server removes it. The command uses
+    /// a shell because `LISTEN_PID` must be set to the ID of the new process.
     pub fn command(&self, program: impl AsRef<OsStr>, stored: Kept) -> Command {
         let mut command = process::command("sh");
         let mut names = Vec::new();
@@ -111,7 +115,7 @@ impl Manager {
 
 impl Drop for Manager {
     fn drop(&mut self) {
-        // The folder may be gone after a panic.
+        // The directory may already have been removed after a panic.
         let _ = self.send("END");
     }
 }

@@ -1,7 +1,7 @@
-//! Ports that no two tests share, also across processes and checkouts.
+//! Allocates ports that are unique across tests, processes and checkouts.
 //!
-//! A process owns a block of ports while it holds the `flock` on the directory of that block, which
-//! is until it ends. It hands out each port once. `tests/lib` does the same for scripts.
+//! A process reserves a block of ports by holding an `flock` on the block's directory until it
+//! exits. It allocates each port only once. Scripts use the same scheme through `tests/lib`.
 
 use std::fs::{self, File, Permissions};
 use std::net::{SocketAddr, TcpStream};
@@ -11,18 +11,19 @@ use std::sync::Mutex;
 
 use nix::fcntl::{Flock, FlockArg};
 
-/// Not below `$TMPDIR`, because all processes must agree on it.
+/// The parent of the lock directories. It ignores `$TMPDIR`, because all processes must agree on
+/// it.
 const LOCK_DIR: &str = "/tmp/zk-tests-ports";
-/// Below the ports that the kernel gives to connections.
+/// The ports to allocate from, which lie below the kernel's ephemeral port range.
 const PORTS: Range<u16> = 10_000..32_000;
 const BLOCK_SIZE: u16 = 100;
 
-/// A loopback address with a port of its own, at which no other program listens.
+/// Returns a loopback address with a newly allocated port on which nothing is listening.
 pub fn free_address() -> SocketAddr {
     loopback(free_ports(1).start)
 }
 
-/// Consecutive ports, for a program that counts up from the one that it is given.
+/// Allocates `count` consecutive ports, for programs that derive their ports from a base port.
 pub fn free_ports(count: u16) -> Range<u16> {
     static UNUSED: Mutex<Range<u16>> = Mutex::new(0..0);
     let mut unused = UNUSED.lock().expect("there were ports for the other tests");
@@ -32,15 +33,16 @@ pub fn free_ports(count: u16) -> Range<u16> {
         }
         let ports = unused.start..unused.start + count;
         unused.start = ports.end;
-        // Not `bind`: a child that another thread starts meanwhile would hold the port a moment.
+        // Probe with `connect` rather than `bind`. A child that another thread spawns at the same
+        // time would briefly inherit the bound socket.
         if ports.clone().all(|port| TcpStream::connect(loopback(port)).is_err()) {
             return ports;
         }
     }
 }
 
-/// Waits for the block that contains `port`, and returns its lock and its ports. This is for fixtures
-/// whose ports cannot be replaced.
+/// Waits for the lock on the block that contains `port`, and returns the lock and the block's
+/// ports. This is for fixtures with hard-coded ports.
 pub fn lock_block_of(port: u16) -> (Flock<File>, Range<u16>) {
     let first = port - port % BLOCK_SIZE;
     let path = format!("{LOCK_DIR}/{first}");
@@ -66,7 +68,8 @@ fn take_block() -> Range<u16> {
     first..first + BLOCK_SIZE
 }
 
-/// Creates a directory unless it exists. Other users need the mode, whatever our umask is.
+/// Creates a directory if it is missing. Sets `mode` regardless of the umask, so that other users
+/// can run tests too.
 fn ensure_dir(path: &str, mode: u32) {
     if fs::create_dir(path).is_ok() {
         fs::set_permissions(path, Permissions::from_mode(mode)).expect("it is ours");

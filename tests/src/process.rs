@@ -1,4 +1,4 @@
-//! A process that a test keeps running. It ends with the test, and a failed test shows its log.
+//! Background processes that are killed when the test ends and whose logs are printed if it fails.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -10,14 +10,14 @@ use nix::unistd::Pid;
 
 use crate::{tools, wait};
 
-/// How much of a log a failed test prints. The whole log stays in the test's directory.
+/// The number of log lines that a failed test prints. The full log remains in the test's directory.
 const SHOWN_LINES_MAX: usize = 200;
 
-/// Variables of the developer's session that would change what a server does.
+/// Environment variables that would change a server's behavior if it inherited them.
 const NOT_INHERITED: [&str; 6] =
     ["RUST_LOG", "JOURNAL_STREAM", "NOTIFY_SOCKET", "WATCHDOG_USEC", "STATE_DIRECTORY", "JVMFLAGS"];
 
-/// A process whose output goes to a file; killed on drop.
+/// A child process whose output is redirected to a file. Dropping this value kills the process.
 #[derive(Debug)]
 pub struct Process {
     child: Child,
@@ -25,7 +25,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts it. Its output is appended to `log`.
+    /// Starts `command` and appends its output to `log`.
     pub fn spawn(command: &mut Command, log: &Path) -> Process {
         let open = || File::options().create(true).append(true).open(log).expect("a log file");
         let child = command.stdout(open()).stderr(open()).spawn();
@@ -37,12 +37,12 @@ impl Process {
         self.child.id()
     }
 
-    /// What it has printed so far, after the output of earlier processes with the same log.
+    /// Returns the contents of the log, including the output of earlier processes that used it.
     pub fn output(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(&self.log).expect("its log")).into_owned()
     }
 
-    /// Waits for the first whole line of its output that contains this text.
+    /// Waits for a complete output line that contains `text`, and returns the first such line.
     #[track_caller]
     pub fn wait_line(&self, text: &str) -> String {
         wait::value(&format!("a line with {text:?}"), || {
@@ -52,12 +52,12 @@ impl Process {
         })
     }
 
-    /// How it has ended; `None` while it runs.
+    /// Returns the exit status, or `None` if the process is still running.
     pub fn status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("a child can be waited for")
     }
 
-    /// Waits until it ends by itself.
+    /// Waits for the process to exit.
     #[track_caller]
     pub fn wait_exit(&mut self) -> ExitStatus {
         wait::value("the end of a process", || self.status())
@@ -68,7 +68,7 @@ impl Process {
         signal(&self.child, name);
     }
 
-    /// Ends it at once, by SIGKILL.
+    /// Kills the process with SIGKILL and reaps it.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -88,7 +88,8 @@ impl Drop for Process {
     }
 }
 
-/// A command whose process ends when the thread that starts it does, even if the test is killed.
+/// Returns a command whose process is killed when the spawning thread exits, even if the test
+/// itself is killed.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = match tools::which("setpriv") {
         Some(setpriv) => {
@@ -101,7 +102,8 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
     for name in NOT_INHERITED {
         command.env_remove(name);
     }
-    // A new server warns of data in the default directory, which `cargo run` may have left there.
+    // Hide the default data directory. A new server would warn about any data that `cargo run` has
+    // left there.
     command.env("XDG_STATE_HOME", "/dev/null").stdin(Stdio::null());
     command
 }

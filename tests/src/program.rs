@@ -1,5 +1,6 @@
-//! Our programs and libraries as they were built, and a program that a test runs to its end. No test
-//! starts a build of Rust.
+//! Locates the project's build artifacts and runs programs to completion.
+//!
+//! Tests never compile Rust code, so the artifacts must already exist.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -8,38 +9,38 @@ use std::time::Duration;
 
 use crate::wait;
 
-/// How long a program may take; valgrind is slow.
+/// The time limit for a program, which is generous because Valgrind is slow.
 const RUN_MAX: Duration = Duration::from_secs(240);
 
-/// The root of the tree.
+/// Returns the root directory of the workspace.
 pub fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
     root.expect("the crate of the tests stands in the workspace").to_owned()
 }
 
-/// The folder of the profile that the running program was built in, such as `target/debug`.
+/// Returns the Cargo profile directory of the running executable, such as `target/debug`.
 pub fn profile_dir() -> PathBuf {
     let executable = std::env::current_exe().expect("a program knows its file");
     let dir = executable.ancestors().skip(1).find(|dir| !dir.ends_with("deps"));
     dir.expect("a file is in a folder").to_owned()
 }
 
-/// Our server: `$ZK_AGENT_BIN`, or the one that cargo has built with the tests.
+/// Returns the path of zk-agent, which is `$ZK_AGENT_BIN` or the binary built with the tests.
 pub fn our_binary() -> PathBuf {
     find_artifact("ZK_AGENT_BIN", "zk-agent", "cargo build")
 }
 
-/// Our command line: `$ZKCTL_BIN`, or the one that cargo has built with the tests.
+/// Returns the path of zkctl, which is `$ZKCTL_BIN` or the binary built with the tests.
 pub fn zkctl_binary() -> PathBuf {
     find_artifact("ZKCTL_BIN", "zkctl", "cargo build")
 }
 
-/// The server of an earlier commit.
+/// Returns the path of the server binary built from an earlier commit.
 pub fn earlier_binary(commit: &str) -> PathBuf {
     find_artifact("ZK_EARLIER_SERVERS", "../earlier", ".ci/run build-earlier-servers").join(commit)
 }
 
-/// What `cargo xtask capi` or `cargo xtask dropin` has made, by the name of the task.
+/// Returns the output directory of `cargo xtask TASK`, where `task` is `capi` or `dropin`.
 pub fn c_library(task: &str) -> PathBuf {
     find_artifact("ZK_C_LIBRARIES", "c", ".ci/run build-c").join(task)
 }
@@ -47,11 +48,11 @@ pub fn c_library(task: &str) -> PathBuf {
 fn find_artifact(variable: &str, name: &str, remedy: &str) -> PathBuf {
     let path = std::env::var_os(variable).map_or_else(|| profile_dir().join(name), PathBuf::from);
     assert!(path.exists(), "{} is missing; run {remedy}, or set {variable}", path.display());
-    // Servers run in directories of their own.
+    // The path must be absolute, because each server has its own working directory.
     std::path::absolute(path).expect("a working directory")
 }
 
-/// Runs a program, which must succeed in time; returns its output.
+/// Runs a program and returns its standard output. Panics if the program fails or times out.
 pub fn run(command: &mut Command) -> String {
     let mut child = command
         .stdin(Stdio::null())

@@ -1,4 +1,4 @@
-//! A client that sends any bytes and keeps every frame that comes back.
+//! A low-level client that sends arbitrary bytes and splits the response into frames.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -12,14 +12,14 @@ use zk_wire::{Op, Reader, Writer};
 
 use crate::wait::DEADLINE;
 
-/// The largest frame a test is ready to take.
+/// The largest frame that the client accepts, in bytes.
 const FRAME_MAX: usize = 64 << 20;
 
-/// Nothing came in time.
+/// The error returned when the server does not respond in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Late;
 
-/// A connection without any protocol of its own.
+/// A TCP connection that handles framing but keeps no session state.
 #[derive(Debug)]
 pub struct Raw {
     stream: TcpStream,
@@ -27,12 +27,11 @@ pub struct Raw {
 }
 
 impl Raw {
-    /// Connects.
     pub fn open(address: SocketAddr) -> Raw {
         Raw::try_open(address).expect("the server takes the connection")
     }
 
-    /// Connects; `None` when the server refuses the connection at once.
+    /// Connects to `address`. Returns `None` if the server immediately resets the connection.
     pub fn try_open(address: SocketAddr) -> Option<Raw> {
         match TcpStream::connect_timeout(&address, DEADLINE) {
             Ok(stream) => Some(Raw::over(stream)),
@@ -41,23 +40,24 @@ impl Raw {
         }
     }
 
-    /// Speaks over a connection that is there already.
+    /// Wraps an established connection.
     pub fn over(stream: TcpStream) -> Raw {
         let _ = stream.set_nodelay(true);
         Raw { stream, input: Vec::new() }
     }
 
-    /// The address of the other end, as long as it is known.
+    /// Returns the peer's address, which may be unavailable after a disconnect.
     pub fn peer(&self) -> Option<SocketAddr> {
         self.stream.peer_addr().ok()
     }
 
-    /// Sends bytes as they are. A peer that has gone is noticed when reading.
+    /// Sends bytes without framing. Errors are ignored, because the next read detects a closed
+    /// connection.
     pub fn send(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes);
     }
 
-    /// Sends a body as a frame.
+    /// Sends `body` with a length prefix.
     pub fn send_frame(&mut self, body: &[u8]) {
         self.send(&framed(body));
     }
@@ -66,12 +66,12 @@ impl Raw {
         self.send_frame(&request(xid, op, record));
     }
 
-    /// The next frame's body, or `None` when the server closed or reset the connection.
+    /// Returns the body of the next frame, or `None` if the server closed or reset the connection.
     pub fn frame(&mut self) -> Option<Vec<u8>> {
         self.frame_within(DEADLINE).expect("a frame or the end within the patience of a test")
     }
 
-    /// As [`Raw::frame`]; an error when neither came in time.
+    /// Like [`Self::frame`], but returns an error if `limit` elapses first.
     pub fn frame_within(&mut self, limit: Duration) -> Result<Option<Vec<u8>>, Late> {
         let deadline = Instant::now() + limit;
         loop {
@@ -90,7 +90,7 @@ impl Raw {
         }
     }
 
-    /// Reads once. False at the end of the stream.
+    /// Reads more bytes into the input buffer. Returns false at the end of the stream.
     fn fill(&mut self, deadline: Instant) -> Result<bool, Late> {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if remaining.is_zero() {
@@ -112,29 +112,30 @@ impl Raw {
         }
     }
 
-    /// Everything until the server closes, frames or not.
+    /// Returns all bytes that the server sends until it closes the connection.
     pub fn rest(&mut self) -> Vec<u8> {
         self.rest_within(DEADLINE).expect("the server closes the connection in time")
     }
 
-    /// As [`Raw::rest`]; an error when the server does not close in time.
+    /// Like [`Self::rest`], but returns an error if `limit` elapses first.
     pub fn rest_within(&mut self, limit: Duration) -> Result<Vec<u8>, Late> {
         let deadline = Instant::now() + limit;
         while self.fill(deadline)? {}
         Ok(std::mem::take(&mut self.input))
     }
 
-    /// Asserts that the server has closed and sent nothing more before.
+    /// Asserts that the server closes the connection without sending another frame.
     pub fn assert_closed(&mut self) {
         assert_eq!(self.frame(), None, "the connection should be closed");
     }
 
-    /// Ends what this side sends; the other side may go on.
+    /// Shuts down the write half of the connection.
     pub fn half_close(&mut self) {
         let _ = self.stream.shutdown(std::net::Shutdown::Write);
     }
 
-    /// The handshake with a body of one's own; `None` when the server closed instead.
+    /// Performs the session handshake. Returns `None` if the server closes the connection instead
+    /// of responding.
     pub fn handshake(&mut self, request: &ConnectRequest<'_>) -> Option<ConnectResponse> {
         let mut body = Vec::new();
         request.encode(&mut body);
@@ -144,7 +145,7 @@ impl Raw {
     }
 }
 
-/// A body with its length before it.
+/// Returns `body` with a length prefix.
 pub fn framed(body: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(body.len() + 4);
     let start = frame::begin(&mut out);
@@ -153,7 +154,7 @@ pub fn framed(body: &[u8]) -> Vec<u8> {
     out
 }
 
-/// The body of a request.
+/// Encodes a request header followed by `record`.
 pub fn request(xid: i32, op: Op, record: &[u8]) -> Vec<u8> {
     let mut body = Vec::with_capacity(record.len() + 8);
     body.put_int(xid);
@@ -162,7 +163,7 @@ pub fn request(xid: i32, op: Op, record: &[u8]) -> Vec<u8> {
     body
 }
 
-/// A handshake for a new session.
+/// Returns a connect request for a new session.
 pub fn new_session(timeout_ms: i32) -> ConnectRequest<'static> {
     ConnectRequest {
         protocol_version: 0,
@@ -174,7 +175,7 @@ pub fn new_session(timeout_ms: i32) -> ConnectRequest<'static> {
     }
 }
 
-/// A reply or a watch event, taken apart as far as every one of them goes.
+/// A reply or watch event of which only the header has been decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
     pub header: ReplyHeader,
@@ -182,14 +183,14 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Takes a frame's body apart.
+    /// Splits a frame body into its header and record.
     pub fn parse(body: &[u8]) -> Reply {
         let mut reader = Reader::new(body);
         let header = ReplyHeader::decode(&mut reader).expect("a ReplyHeader");
         Reply { header, record: reader.rest().to_vec() }
     }
 
-    /// The event, when this is one.
+    /// Decodes the watch event, or returns `None` if this is an ordinary reply.
     pub fn event(&self) -> Option<WatcherEvent> {
         if self.header.xid != zk_wire::header::xid::NOTIFICATION {
             return None;

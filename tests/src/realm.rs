@@ -1,4 +1,4 @@
-//! A realm of Kerberos for tests: a KDC on loopback whose files are in a folder of its own.
+//! A Kerberos realm for tests, with a KDC that listens on loopback.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -12,17 +12,18 @@ use crate::scratch::Scratch;
 use crate::tools::tool;
 use crate::wait;
 
-/// The variable that names the folder of the realm.
+/// The environment variable that contains the path of the realm's directory.
 pub const FOLDER: &str = "ZK_KERBEROS_FOLDER";
 
-/// A folder and a KDC that end with the test.
+/// A running KDC and its temporary directory, both of which are cleaned up on drop.
 pub struct Realm {
     kdc: Option<Process>,
     home: Scratch,
 }
 
 impl Realm {
-    /// The realm `EXAMPLE.TEST` with a server `zookeeper/localhost` and some users; each has a keytab.
+    /// Starts the realm `EXAMPLE.TEST` with the service principal `zookeeper/localhost` and several
+    /// other principals. Each principal has its own keytab.
     pub fn start() -> Realm {
         let mut realm = Realm { kdc: None, home: Scratch::new("kerberos") };
         let address = free_address();
@@ -45,12 +46,12 @@ impl Realm {
         realm
     }
 
-    /// Where its files are.
+    /// Returns the directory that contains the realm's configuration and keytabs.
     pub fn folder(&self) -> &Path {
         self.home.path()
     }
 
-    /// Makes new keys for a principal and writes them to a keytab.
+    /// Generates new keys for a principal and writes them to a keytab.
     pub fn add_keys(&self, principal: &str, keytab: &str) {
         let keytab = self.folder().join(format!("{keytab}.keytab"));
         self.run("kadmin.local", &["-q", &format!("ktadd -k {} {principal}", keytab.display())]);
@@ -75,27 +76,28 @@ impl Realm {
         fs::write(self.folder().join("kdc.conf"), text).unwrap();
     }
 
-    /// What the Kerberos library reads from the environment of a process.
+    /// Returns the environment variables that point the Kerberos library to this realm.
     pub fn environment(&self) -> [(&'static str, String); 5] {
         let folder = self.folder().display();
         [
             ("KRB5_CONFIG", format!("{folder}/krb5.conf")),
             ("KRB5_KDC_PROFILE", format!("{folder}/kdc.conf")),
             ("KRB5CCNAME", format!("{folder}/tickets")),
-            // As under a read-only root, the library cannot write its own replay cache.
+            // Prevent the library from writing a replay cache, as a read-only root file system
+            // would.
             ("KRB5RCACHEDIR", "/proc".to_owned()),
             (FOLDER, folder.to_string()),
         ]
     }
 
-    /// A command that uses the realm.
+    /// Returns a command whose environment is set up for this realm.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = process::command(program);
         command.envs(self.environment());
         command
     }
 
-    /// Runs a tool, which must succeed.
+    /// Runs a Kerberos tool and asserts that it succeeds.
     pub fn run(&self, name: &str, arguments: &[&str]) {
         let output = self.command(tool(name)).args(arguments).output().unwrap();
         let text = String::from_utf8_lossy(&output.stderr);

@@ -1,4 +1,4 @@
-//! An ensemble of server processes that is changed while it runs, and a load of writes meanwhile.
+//! An ensemble whose membership can be reconfigured, and a write workload to run against it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,22 +16,22 @@ use crate::raw::Reply;
 use crate::server::{Kind, Server};
 use crate::{four_letter, record, wait};
 
-/// The line of zoo.cfg with Apache's documented example, for `super:test`.
+/// The zoo.cfg line that enables the superuser `super:test`, as in ZooKeeper's documentation.
 pub const SUPER_DIGEST: &str =
     "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=";
 
-/// Servers by their ids.
+/// An ensemble with dynamic reconfiguration enabled. Servers are identified by their server ID.
 #[derive(Debug)]
 pub struct Changing {
-    /// The processes.
     pub servers: BTreeMap<i64, Server>,
-    /// Nine, whether they run or not.
+    /// The addresses of servers 1 to 9, including servers that have not been started.
     members: BTreeMap<i64, Member>,
     lines: Vec<&'static str>,
 }
 
 impl Changing {
-    /// Three voters of these kinds, with `reconfigEnabled` and a super user.
+    /// Starts three voters with `reconfigEnabled` and a superuser, and waits until they are
+    /// serving.
     pub fn start(kinds: [Kind; 3], lines: &[&'static str]) -> Changing {
         let member = |sid| (sid, Member::new(sid as usize, Kind::Ours).listing_client());
         let members = (1..=9).map(member).collect();
@@ -46,12 +46,12 @@ impl Changing {
         ensemble
     }
 
-    /// The line of a server, as a list and a reconfig have it.
+    /// Returns the `server.N=...` line that describes server `sid` in the given role.
     pub fn line(&self, sid: i64, role: &'static str) -> String {
         Member { role, ..self.members[&sid] }.line()
     }
 
-    /// Starts a server that knows the first three and itself.
+    /// Starts a server whose initial membership consists of servers 1 to 3 and itself.
     pub fn spawn(&mut self, kind: Kind, sid: i64, role: &'static str) {
         let member = Member { kind, role, ..self.members[&sid] };
         let mut membership: Vec<Member> = (1..=3).map(|sid| self.members[&sid]).collect();
@@ -61,7 +61,8 @@ impl Changing {
         self.servers.insert(sid, member.spawn(&membership, |options| options.lines(&self.lines)));
     }
 
-    /// Moves the ports of a server: clients, proposals, votes. Its line has the new ports.
+    /// Assigns a new client port, new peer ports, or both to a server. Its membership line uses the
+    /// new ports from now on.
     pub fn move_ports(&mut self, sid: i64, client: bool, peers: bool) {
         let member = self.members.get_mut(&sid).expect("one of nine");
         if client {
@@ -73,22 +74,22 @@ impl Changing {
         }
     }
 
-    /// Where the clients of a server connect.
+    /// Returns the client address of a server.
     pub fn address(&self, sid: i64) -> SocketAddr {
         self.members[&sid].client
     }
 
-    /// The mode of a server; `None` when it doesn't serve.
+    /// Returns the mode of a server, or `None` if it is not serving clients.
     pub fn mode(&self, sid: i64) -> Option<String> {
         four_letter::mode(self.address(sid))
     }
 
-    /// The one that leads, if there is one.
+    /// Returns the ID of the leader, if there is one.
     pub fn leader(&self) -> Option<i64> {
         self.servers.keys().copied().find(|sid| self.mode(*sid).as_deref() == Some("leader"))
     }
 
-    /// The text of `/zookeeper/config`; `None` when the server doesn't serve.
+    /// Reads `/zookeeper/config` from a server. Returns `None` if it is not serving clients.
     pub fn config(&self, sid: i64) -> Option<String> {
         let mut conn = Conn::try_open(self.address(sid))?;
         conn.send(Op::GET_DATA, &record::path_watch("/zookeeper/config", false));
@@ -97,7 +98,7 @@ impl Changing {
         String::from_utf8(data).ok()
     }
 
-    /// Waits until this holds.
+    /// Waits until `condition` returns true.
     #[track_caller]
     pub fn wait_until(
         &mut self,
@@ -107,15 +108,15 @@ impl Changing {
         wait::until(description, || condition(self));
     }
 
-    /// Asks a server for another configuration, as the super user.
+    /// Sends a reconfig request to a server as the superuser.
     pub fn ask(&self, sid: i64, record: &[u8]) -> Option<Reply> {
         let mut conn = open_as_super(self.address(sid))?;
         conn.send(Op::RECONFIG, record);
         conn.receive_or_end()
     }
 
-    /// Asks any server until a configuration is answered with OK, and until these servers show it.
-    /// Returns its text.
+    /// Retries a reconfig until the leader accepts it, and waits until the servers in `shown_by`
+    /// report the new configuration. Returns the text of that configuration.
     pub fn change(&mut self, joining: &[String], leaving: &str, shown_by: &[i64]) -> String {
         let joining = (!joining.is_empty()).then(|| joining.join(","));
         let leaving = (!leaving.is_empty()).then_some(leaving);
@@ -143,14 +144,15 @@ impl Changing {
     }
 }
 
-/// Opens a session of the user of [`SUPER_DIGEST`]; `None` when the server doesn't serve.
+/// Opens a session as the superuser from [`SUPER_DIGEST`]. Returns `None` if the server is not
+/// serving clients.
 pub fn open_as_super(address: SocketAddr) -> Option<Conn> {
     let mut conn = Conn::try_open(address)?;
     conn.send(Op::AUTH, &record::auth("digest", b"super:test"));
     conn.receive_or_end().map(|_| conn)
 }
 
-/// Background writes, through any server that serves.
+/// A background thread that continuously writes to any available server.
 #[derive(Debug)]
 pub struct Load {
     stop: Arc<AtomicBool>,
@@ -159,7 +161,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Begins to create znodes below `/load`.
+    /// Starts creating znodes under `/load`.
     pub fn start(addresses: Vec<SocketAddr>) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let addresses = Arc::new(Mutex::new(addresses));
@@ -201,7 +203,7 @@ impl Load {
         *self.addresses.lock().expect("nobody panics with it") = addresses;
     }
 
-    /// Ends it; the paths of all writes that were acknowledged.
+    /// Stops writing and returns the paths of all znodes whose creation was acknowledged.
     pub fn stop(self) -> Vec<String> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().expect("the load does not panic")

@@ -1,4 +1,4 @@
-//! The records of requests as byte vectors, for tests that send them by hand.
+//! Encodes request records for tests that use the protocol directly.
 
 use zk_wire::acl::Acl;
 use zk_wire::multi::{encode_end, encode_header};
@@ -11,17 +11,17 @@ fn encode_with(write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
-/// create and its variants, with the open ACL.
+/// Encodes a record for `create` or one of its variants, with the open ACL.
 pub fn create(path: &str, data: &[u8], flags: i32) -> Vec<u8> {
     create_acl(path, Some(data), &Acl::open(), flags)
 }
 
-/// create and its variants.
+/// Encodes a record for `create` or one of its variants, with the given ACL.
 pub fn create_acl(path: &str, data: Option<&[u8]>, acl: &[Acl], flags: i32) -> Vec<u8> {
     encode_with(|out| wire::encode_create(out, path, data, acl, flags, None))
 }
 
-/// create with a null ACL vector.
+/// Encodes a `create` record with a null ACL vector.
 pub fn create_null_acl(path: &str, flags: i32) -> Vec<u8> {
     encode_with(|out| {
         out.put_string(path);
@@ -31,12 +31,12 @@ pub fn create_null_acl(path: &str, flags: i32) -> Vec<u8> {
     })
 }
 
-/// createTTL, with the open ACL.
+/// Encodes a `createTTL` record with the open ACL.
 pub fn create_ttl(path: &str, flags: i32, ttl_ms: i64) -> Vec<u8> {
     encode_with(|out| wire::encode_create(out, path, Some(b""), &Acl::open(), flags, Some(ttl_ms)))
 }
 
-/// A restoreZnode without a TTL.
+/// Encodes a `restoreZnode` record without a TTL.
 pub fn restore(path: &str, data: &[u8], flags: i32, version: i32, counter: i32) -> Vec<u8> {
     let mut out = create(path, data, flags);
     out.put_long(-1);
@@ -45,27 +45,26 @@ pub fn restore(path: &str, data: &[u8], flags: i32, version: i32, counter: i32) 
     out
 }
 
-/// sync, getACL, getEphemerals, getAllChildrenNumber, deleteContainer.
+/// Encodes a record for `sync`, `getACL`, `getEphemerals`, `getAllChildrenNumber` or
+/// `deleteContainer`.
 pub fn path(path: &str) -> Vec<u8> {
     encode_with(|out| wire::encode_path(out, path))
 }
 
-/// delete, check, addWatch, checkWatches, removeWatches.
+/// Encodes a record for `delete`, `check`, `addWatch`, `checkWatches` or `removeWatches`.
 pub fn path_int(path: &str, number: i32) -> Vec<u8> {
     encode_with(|out| wire::encode_path_int(out, path, number))
 }
 
-/// exists, getData, getChildren, getChildren2.
+/// Encodes a record for `exists`, `getData`, `getChildren` or `getChildren2`.
 pub fn path_watch(path: &str, watch: bool) -> Vec<u8> {
     encode_with(|out| wire::encode_path_watch(out, path, watch))
 }
 
-/// setData.
 pub fn set_data(path: &str, data: Option<&[u8]>, version: i32) -> Vec<u8> {
     encode_with(|out| wire::encode_set_data(out, path, data, version))
 }
 
-/// setACL.
 pub fn set_acl(path: &str, acl: &[Acl], version: i32) -> Vec<u8> {
     encode_with(|out| wire::encode_set_acl(out, path, acl, version))
 }
@@ -74,12 +73,13 @@ pub fn auth(scheme: &str, auth: &[u8]) -> Vec<u8> {
     encode_with(|out| wire::encode_auth(out, scheme, auth))
 }
 
-/// reconfig by what joins.
+/// Encodes a `reconfig` record that only adds servers.
 pub fn reconfig(joining: Option<&str>) -> Vec<u8> {
     reconfigure(joining, None, None, -1)
 }
 
-/// reconfig: what joins, what leaves, or the whole list; and the version it must have.
+/// Encodes a `reconfig` record. `joining` and `leaving` describe an incremental change, while
+/// `members` replaces the membership. `config_id` is the expected version, or -1 for any.
 pub fn reconfigure(
     joining: Option<&str>,
     leaving: Option<&str>,
@@ -97,7 +97,7 @@ pub fn reconfigure(
     })
 }
 
-/// multi and multiRead, from operations and their records.
+/// Encodes a `multi` or `multiRead` record from operations that are already encoded.
 pub fn multi(operations: &[(Op, Vec<u8>)]) -> Vec<u8> {
     encode_with(|out| {
         for (op, record) in operations {
@@ -108,7 +108,8 @@ pub fn multi(operations: &[(Op, Vec<u8>)]) -> Vec<u8> {
     })
 }
 
-/// setWatches (three lists) and setWatches2 (five lists).
+/// Encodes a record for `setWatches`, which takes three path lists, or `setWatches2`, which takes
+/// five.
 pub fn set_watches(relative_zxid: i64, lists: &[&[&str]]) -> Vec<u8> {
     encode_with(|out| {
         out.put_long(relative_zxid);

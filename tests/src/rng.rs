@@ -1,16 +1,14 @@
-//! Seeded random numbers: the same seed gives the same test.
+//! A seeded random number generator that makes tests reproducible.
 
-/// SplitMix64. Good enough to choose tests, and one number long.
+/// A SplitMix64 generator, which is small and good enough for generating test cases.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
 impl Rng {
-    /// Starts from a seed.
     pub fn new(seed: u64) -> Rng {
         Rng(seed)
     }
 
-    /// The next 64 bits.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -19,22 +17,22 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// A number below `bound`, which is at least 1.
+    /// Returns a number in `0..bound`. `bound` must not be zero.
     pub fn below(&mut self, bound: usize) -> usize {
         (self.next_u64() % bound as u64) as usize
     }
 
-    /// True once in `n` times.
+    /// Returns true with a probability of `1 / n`.
     pub fn one_in(&mut self, n: usize) -> bool {
         self.below(n) == 0
     }
 
-    /// One of a list.
+    /// Returns a random element of `list`.
     pub fn pick<'a, T>(&mut self, list: &'a [T]) -> &'a T {
         &list[self.below(list.len())]
     }
 
-    /// One of a list of (weight, thing), by weight.
+    /// Picks an item from `(weight, item)` pairs, with a probability proportional to its weight.
     pub fn weighted<'a, T>(&mut self, list: &'a [(u32, T)]) -> &'a T {
         let total: u32 = list.iter().map(|(weight, _)| weight).sum();
         let mut remaining = self.below(total as usize) as u32;
@@ -47,7 +45,7 @@ impl Rng {
         unreachable!("the weights add up to the total")
     }
 
-    /// `count` random bytes.
+    /// Returns `count` random bytes.
     pub fn bytes(&mut self, count: usize) -> Vec<u8> {
         (0..count).map(|_| self.next_u64() as u8).collect()
     }

@@ -1,5 +1,7 @@
-//! An ensemble whose settings are changed server by server while clients write, without a stop and without a
-//! lost write. Each server has an address of its own on loopback.
+//! Applies configuration changes to an ensemble with rolling restarts while clients are writing.
+//!
+//! The ensemble must remain available and must not lose a write. Each server has its own loopback
+//! address.
 
 use crate::certificates::{Authority, Wish};
 use crate::ensemble::load::{Load, Plan, Use};
@@ -7,30 +9,30 @@ use crate::ensemble::{Ensemble, Member};
 use crate::history::Promises;
 use crate::server::{Kind, Options};
 
-/// Elections that are held until the wanted server leads.
+/// The maximum number of elections to trigger while trying to get a particular leader.
 const ELECTIONS_MAX: usize = 5;
 
-/// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
+/// The guarantees to check. Learners report session activity only when the leader pings them, every
+/// half tick, so the expiry check needs some slack, especially on a busy machine.
 const PROMISES: Promises =
     Promises { linearizable_sync: false, session_order: false, expiry_slack_ms: Some(4_000) };
 
-/// With these settings a member that was away for long still catches up from memory.
+/// Settings that let a member catch up from the leader's memory even after a long absence.
 pub const LINES: [&str; 4] =
     ["tickTime=1000", "initLimit=20", "syncLimit=8", "commitLogCount=100000"];
 
-/// The servers.
+/// An ensemble that is reconfigured by restarting one server at a time.
 pub struct Rolling {
-    /// Their processes.
     pub ensemble: Ensemble,
     kinds: Vec<Kind>,
 }
 
-/// The address of a server, as the server list has it.
+/// Returns the IP address that the server at `index` has in the membership.
 pub fn host(index: usize) -> String {
     format!("127.0.0.{}", index + 1)
 }
 
-/// Gives a server a certificate for its host, and has it know the others by this CA.
+/// Issues a quorum certificate for the server at `index`, and configures the server to trust `ca`.
 pub fn certified(ca: &Authority, index: usize, mut options: Options) -> Options {
     if options.kind.is_apache() {
         // ZooKeeper would look for the source address, 127.0.0.1, in every member's certificate.
@@ -47,7 +49,8 @@ pub fn certified(ca: &Authority, index: usize, mut options: Options) -> Options 
 }
 
 impl Rolling {
-    /// Starts a server of each kind, with the options that `with` adds for its index.
+    /// Starts one server for each entry of `kinds`. `configure` adjusts the options of the server
+    /// at each index.
     pub fn start(kinds: &[Kind], configure: impl Fn(usize, Options) -> Options) -> Rolling {
         let member = |(id, kind): (usize, &Kind)| Member::new(id, *kind).on_own_host();
         let members: Vec<Member> = (1..).zip(kinds).map(member).collect();
@@ -57,12 +60,12 @@ impl Rolling {
         Rolling { ensemble, kinds: kinds.to_vec() }
     }
 
-    /// Waits until all serve; returns the leader.
+    /// Waits until all servers are serving clients, and returns the index of the leader.
     pub fn wait_serving(&mut self) -> usize {
         self.ensemble.wait_serving(self.kinds.len())
     }
 
-    /// Has clients read and write from now on.
+    /// Starts a workload of reads and writes, and waits until it makes progress.
     pub fn load(&self) -> Load {
         let addresses = self.kinds.iter().enumerate().map(|(index, kind)| {
             let usage = if kind.is_apache() { Use::Writes } else { Use::All };
@@ -75,15 +78,12 @@ impl Rolling {
         load
     }
 
-    /// Waits until the clients make progress.
-    ///
-    /// # Panics
-    /// When they do not.
+    /// Waits until the clients make progress, and panics on timeout.
     pub fn progress(&self, load: &Load) {
         assert!(load.progresses(50, || {}), "no progress:\n{}", self.ensemble.output());
     }
 
-    /// Restarts each server with further lines of settings, while clients write.
+    /// Adds `lines` to the configuration of each server and restarts the servers one at a time.
     pub fn roll(&mut self, lines: &[String], load: &Load) {
         for index in 0..self.kinds.len() {
             for line in lines {
@@ -95,13 +95,15 @@ impl Rolling {
         }
     }
 
-    /// Has the last server lead, then one of the others. No client writes meanwhile, so that all are
-    /// equal and the highest id wins.
+    /// Makes the last server the leader, and then one of the other servers.
+    ///
+    /// The workload is paused during the elections, so all logs are equal and the highest ID wins.
     pub fn change_leaders(&mut self, load: &Load) {
         let last = self.kinds.len() - 1;
         for last_should_lead in [true, false] {
             load.pause();
-            // On a busy machine a vote may come late, or a member may lack the last txn.
+            // Retry, because on a busy machine a vote may be late or a member may lack the last
+            // transaction.
             for _ in 0..ELECTIONS_MAX {
                 let leader = self.wait_serving();
                 if (leader == last) == last_should_lead {
@@ -118,7 +120,7 @@ impl Rolling {
         }
     }
 
-    /// Ends the clients and the servers, and compares what the clients saw with the logs.
+    /// Stops the clients and servers, and checks the clients' observations against the logs.
     pub fn finish(self, load: Load) {
         let addresses: Vec<_> =
             (0..self.kinds.len()).map(|index| self.ensemble.address(index)).collect();
@@ -128,10 +130,7 @@ impl Rolling {
         assert!(summary.txns > 500, "{summary:?}");
     }
 
-    /// Waits until the log of a server has this text.
-    ///
-    /// # Panics
-    /// When it does not come.
+    /// Waits until a server logs a line that contains `text`, and panics on timeout.
     pub fn wait_line(&self, index: usize, text: &str) {
         self.ensemble.servers[index].wait_line(text);
     }

@@ -1,4 +1,4 @@
-//! Directories of a test's own.
+//! Temporary directories for tests.
 
 use std::path::Path;
 
@@ -9,12 +9,11 @@ use tempfile::TempDir;
 pub struct Scratch(TempDir);
 
 impl Scratch {
-    /// Makes a new one; `what` is part of its name.
+    /// Creates a directory whose name includes `label`.
     pub fn new(label: &str) -> Scratch {
         Scratch(TempDir::with_prefix(format!("zk-tests-{label}-")).expect("a temporary directory"))
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         self.0.path()
     }

@@ -1,4 +1,4 @@
-//! Servers with a port for TLS beside their usual one, and the files that they and their clients need.
+//! Generates credentials and configures test servers for TLS and SASL.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,8 @@ use crate::ports::free_address;
 use crate::scratch::Scratch;
 use crate::server::Options;
 
-/// A CA with the certificates of a server and of a client, in a folder of a test's own.
+/// A CA, a server certificate and a client certificate, stored in a temporary directory.
 pub struct Files {
-    /// The CA.
     pub authority: Authority,
     /// The CA's certificate.
     pub ca: PathBuf,
@@ -22,7 +21,6 @@ pub struct Files {
 }
 
 impl Files {
-    /// Makes them.
     pub fn new() -> Files {
         let home = Scratch::new("certificates");
         let authority = Authority::new(home.path(), "ca");
@@ -32,26 +30,27 @@ impl Files {
         Files { authority, ca, server, client, home }
     }
 
-    /// The folder.
+    /// Returns the directory that contains the files.
     pub fn home(&self) -> &Path {
         self.home.path()
     }
 
-    /// The client's certificate and its key, each in a file of its own.
+    /// Writes the client's certificate and key to separate files, and returns their paths.
     pub fn apart(&self) -> (PathBuf, PathBuf) {
         let pem = std::fs::read_to_string(&self.client).expect("it was written by us");
         let (certificate, key) = pem.split_at(pem.find("-----BEGIN PRIVATE").expect("a key"));
         (self.write("alice.crt", certificate), self.write("alice.key", key))
     }
 
-    /// Writes another file; returns its path.
+    /// Writes an additional file to the directory and returns its path.
     pub fn write(&self, name: &str, text: &str) -> PathBuf {
         let path = self.home().join(name);
         std::fs::write(&path, text).expect("a test can write its files");
         path
     }
 
-    /// Adds a port for TLS to a server, which asks its clients for certificates. Returns its address.
+    /// Adds a TLS port that requires client certificates. Returns the options and the port's
+    /// address.
     pub fn secure(&self, options: Options) -> (Options, SocketAddr) {
         let address = free_address();
         let is_apache = options.kind.is_apache();
@@ -64,7 +63,7 @@ impl Files {
         (if is_apache { options.line(factory) } else { options }, address)
     }
 
-    /// Has a server know the user `bob` with the password `bobsecret` by SASL.
+    /// Enables SASL authentication for the user `bob` with the password `bobsecret`.
     pub fn authenticate(&self, options: Options) -> Options {
         let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
         let text = format!("Server {{\n  {module}\n  user_bob=\"bobsecret\";\n}};\n");

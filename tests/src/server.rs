@@ -1,4 +1,6 @@
-//! Servers as processes: ours and Apache's, on loopback, with a directory of their own.
+//! Runs zk-agent and ZooKeeper servers as child processes.
+//!
+//! Each server listens on loopback and has its own temporary directory.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,19 +14,19 @@ use crate::scratch::Scratch;
 use crate::tools::{self, Release};
 use crate::{four_letter, wait};
 
-/// Which program serves.
+/// The server implementation to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Our binary.
+    /// The current build of zk-agent.
     Ours,
-    /// The one of an earlier commit, which `.ci/run build-earlier-servers` has built.
+    /// zk-agent at an earlier commit, as built by `.ci/run build-earlier-servers`.
     Earlier(&'static str),
     Apache(Release),
 }
 
 impl Kind {
-    /// What the tests run against: ours, or with `ZK_TEST_TARGET=apache` (or `apache38`) an Apache
-    /// server, to test the tests.
+    /// Returns the implementation under test, which is zk-agent by default. Set `ZK_TEST_TARGET` to
+    /// `apache` or `apache38` to validate the tests themselves against ZooKeeper.
     pub fn from_env() -> Kind {
         match std::env::var("ZK_TEST_TARGET").as_deref() {
             Ok("apache") => Kind::Apache(Release::Apache39),
@@ -33,35 +35,33 @@ impl Kind {
         }
     }
 
-    /// True for an Apache server.
     pub fn is_apache(self) -> bool {
         matches!(self, Kind::Apache(_))
     }
 }
 
-/// What a test wants of a server.
+/// The configuration of a test server.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Which program.
     pub kind: Kind,
-    /// Lines of zoo.cfg beyond the usual ones; later lines win.
+    /// Additional zoo.cfg lines. Later lines override earlier ones.
     pub config: Vec<String>,
-    /// Files to put into the data directory before the first start, by relative path.
+    /// The relative paths and contents of files to create in the data directory before startup.
     pub files: Vec<(String, Vec<u8>)>,
-    /// JVM properties, which our binary gets as `-Dname=value` in JVMFLAGS.
+    /// JVM properties. zk-agent receives them as `-Dname=value` in `JVMFLAGS`.
     pub properties: Vec<(String, String)>,
-    /// Variables of the environment.
+    /// Additional environment variables.
     pub environment: Vec<(String, String)>,
-    /// The JVM's heap in MiB; nothing to ours.
+    /// The JVM heap size in MiB. This applies only to ZooKeeper.
     pub heap_mb: u32,
-    /// Whether ours has a service manager that keeps its connections over a restart.
+    /// Whether zk-agent runs under a service manager that preserves connections across restarts.
     pub is_managed: bool,
-    /// A command that executes ours in its own process, such as `prlimit`.
+    /// A command prefix, such as `prlimit`, that executes zk-agent without forking.
     pub wrapper: Vec<String>,
 }
 
 impl Options {
-    /// The usual server of that kind.
+    /// Returns the default options for `kind`.
     pub fn new(kind: Kind) -> Options {
         Options {
             kind,
@@ -75,18 +75,18 @@ impl Options {
         }
     }
 
-    /// With a service manager.
+    /// Runs the server under a fake service manager.
     pub fn managed(self) -> Options {
         Options { is_managed: true, ..self }
     }
 
-    /// Adds a line of zoo.cfg.
+    /// Appends a line to zoo.cfg.
     pub fn line(mut self, line: &str) -> Options {
         self.config.push(line.to_owned());
         self
     }
 
-    /// Adds lines of zoo.cfg.
+    /// Appends several lines to zoo.cfg.
     pub fn lines(self, lines: &[&str]) -> Options {
         lines.iter().copied().fold(self, Options::line)
     }
@@ -102,13 +102,13 @@ impl Options {
         self
     }
 
-    /// Puts a file into the data directory before the first start.
+    /// Adds a file to the initial contents of the data directory.
     pub fn file(mut self, path: &str, bytes: Vec<u8>) -> Options {
         self.files.push((path.to_owned(), bytes));
         self
     }
 
-    /// Starts on a copy of the data directory of another server.
+    /// Initializes the data directory with a copy of another server's data.
     pub fn data_of(mut self, other: &Server) -> Options {
         let root = other.home().join("data");
         let mut pending_dirs = vec![root.clone()];
@@ -140,7 +140,7 @@ impl Options {
              extendedTypesEnabled=true\n",
             data.display()
         );
-        // Runs any test with network threads.
+        // This variable makes it possible to run any test with I/O threads enabled.
         if let (Kind::Ours, Ok(count)) = (self.kind, std::env::var("ZK_TEST_IO_THREADS")) {
             text.push_str(&format!("ioThreads={count}\n"));
         }
@@ -151,7 +151,7 @@ impl Options {
         std::fs::write(home.join("zoo.cfg"), text).expect("a test can write its files");
     }
 
-    /// Starts the program on the zoo.cfg in `home`, whatever that holds.
+    /// Starts the server with the existing zoo.cfg in `home`.
     pub fn run_in(&self, home: &Path) -> Process {
         self.run_under(home, None, Kept::default())
     }
@@ -162,33 +162,34 @@ impl Options {
     }
 }
 
-/// A running server; stopped on drop.
+/// A running server, which is killed on drop.
 #[derive(Debug)]
 pub struct Server {
     options: Options,
     address: SocketAddr,
-    /// Declared before `home`, so that it ends before its directory is removed.
+    /// This field is declared before `home`, so that the process is killed before its directory is
+    /// removed.
     process: Process,
     manager: Option<Manager>,
     home: Scratch,
 }
 
 impl Server {
-    /// Starts one and waits until it serves.
+    /// Starts a server and waits until it is serving clients.
     pub fn start(options: Options) -> Server {
         let mut server = Server::spawn(options, free_address());
         assert_eq!(server.wait_started(), Ok(()), "the server did not start");
         server
     }
 
-    /// The exit status and the output of a server that must refuse to start.
+    /// Starts a server that is expected to fail at startup, and returns its exit status and output.
     pub fn refusal(options: Options) -> String {
         let mut server = Server::spawn(options, free_address());
         let status = server.wait_started().expect_err("the server should not have started");
         format!("{status}\n{}", server.output())
     }
 
-    /// Starts one that is to listen at an address, and does not wait until it serves.
+    /// Starts a server on `address` without waiting for it to become ready.
     pub fn spawn(options: Options, address: SocketAddr) -> Server {
         let home = Scratch::new(if options.kind.is_apache() { "apache" } else { "ours" });
         for (path, bytes) in &options.files {
@@ -204,22 +205,23 @@ impl Server {
         Server { process, manager, options, address, home }
     }
 
-    /// Adds a line of zoo.cfg, which counts from the next start on.
+    /// Appends a line to zoo.cfg. The line takes effect at the next restart.
     pub fn configure(&mut self, line: &str) {
         self.options.config.push(line.to_owned());
     }
 
-    /// Replaces its program from the next start on.
+    /// Switches to another server implementation at the next restart.
     pub fn install(&mut self, kind: Kind) {
         self.options.kind = kind;
     }
 
-    /// Replaces [`Options::wrapper`] from the next start on.
+    /// Sets the command prefix, such as `prlimit`, for future restarts.
     pub fn wrap(&mut self, argv: &[&str]) {
         self.options.wrapper = argv.iter().copied().map(str::to_owned).collect();
     }
 
-    /// Starts it again on the same directory and port, and does not wait until it serves.
+    /// Kills the server and restarts it with the same directory and port, without waiting for it to
+    /// become ready.
     pub fn respawn(&mut self) {
         self.kill();
         self.respawn_with(self.take_kept());
@@ -230,83 +232,81 @@ impl Server {
         self.process = self.options.run_under(self.home(), self.manager.as_ref(), stored);
     }
 
-    /// As [`Server::respawn`], with the files of settings as the server left them.
+    /// Like [`Self::respawn`], but preserves the configuration files instead of regenerating them.
     pub fn respawn_as_left(&mut self) {
         self.kill();
         self.process = self.options.run_under(self.home(), self.manager.as_ref(), self.take_kept());
     }
 
-    /// Takes what a stopped server has left with its service manager.
+    /// Takes the connections and state that the stopped server stored with its service manager.
     pub fn take_kept(&self) -> Kept {
         self.manager.as_ref().map(Manager::take).unwrap_or_default()
     }
 
-    /// As [`Server::restart`], with what a service manager passes.
+    /// Like [`Self::restart`], but has the service manager pass `stored` to the new process.
     pub fn restart_with(&mut self, stored: Kept) {
         self.kill();
         self.respawn_with(stored);
         assert_eq!(self.wait_started(), Ok(()), "the server did not start again");
     }
 
-    /// Whether the process is there.
+    /// Returns whether the process is still running.
     pub fn runs(&mut self) -> bool {
         self.process.status().is_none()
     }
 
-    /// Starts it again on the same directory and port.
+    /// Kills the server, restarts it with the same directory and port, and waits until it is ready.
     pub fn restart(&mut self) {
         self.kill();
         self.restart_with(self.take_kept());
     }
 
-    /// Where clients connect.
+    /// Returns the client address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The directory that holds zoo.cfg, the data and the output.
+    /// Returns the directory that contains zoo.cfg, the data directory and the server's output.
     pub fn home(&self) -> &Path {
         self.home.path()
     }
 
-    /// Its process.
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }
 
-    /// Which program it is.
     pub fn kind(&self) -> Kind {
         self.options.kind
     }
 
-    /// What it has printed so far.
+    /// Returns everything that the server has printed so far.
     pub fn output(&self) -> String {
         self.process.output()
     }
 
-    /// Waits for the first line of its output that contains this text.
+    /// Waits for an output line that contains `text`, and returns the first such line.
     #[track_caller]
     pub fn wait_line(&self, text: &str) -> String {
         self.process.wait_line(text)
     }
 
-    /// Ends it at once, by SIGKILL.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         self.process.kill();
     }
 
-    /// Sends its process a signal: `STOP`, `CONT`, `TERM`.
+    /// Sends a signal, such as `STOP`, `CONT` or `TERM`, to the server.
     pub fn signal(&self, name: &str) {
         self.process.signal(name);
     }
 
-    /// Asks it to end by SIGTERM, and waits until it has.
+    /// Sends SIGTERM and waits for the server to exit.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal("TERM");
         self.process.wait_exit()
     }
 
-    /// Waits until it serves; an error if it ends instead.
+    /// Waits until the server is serving clients. If it exits first, the error is its exit status.
     fn wait_started(&mut self) -> Result<(), ExitStatus> {
         wait::value("the start of a server", || match self.process.status() {
             Some(status) => Some(Err(status)),
@@ -315,7 +315,7 @@ impl Server {
     }
 }
 
-/// The command that runs a server on a configuration file.
+/// Builds the command that runs a server with the configuration file `config`.
 fn command(options: &Options, config: &Path, manager: Option<&Manager>, stored: Kept) -> Command {
     let mut command = match options.kind {
         Kind::Ours | Kind::Earlier(_) => {
@@ -345,7 +345,7 @@ fn command(options: &Options, config: &Path, manager: Option<&Manager>, stored: 
             command.args(tools::class_archive(release));
             command.arg(format!("-Dlog4j2.configurationFile={}", write_log4j_config(config)));
             command.arg("-Dzookeeper.admin.enableServer=false");
-            // Without this, 3.4 needs log4j 1.
+            // Without this property, ZooKeeper 3.4 requires Log4j 1.
             command.arg("-Dzookeeper.jmx.log4j.disable=true");
             command
                 .args(options.properties.iter().map(|(name, value)| format!("-D{name}={value}")));
@@ -358,7 +358,7 @@ fn command(options: &Options, config: &Path, manager: Option<&Manager>, stored: 
     command
 }
 
-/// Writes settings that make an Apache server log from INFO up; returns their path.
+/// Writes a Log4j configuration that makes ZooKeeper log at the INFO level, and returns its path.
 fn write_log4j_config(config: &Path) -> String {
     const TEXT: &str = r#"<Configuration status="WARN"><Appenders><Console name="C">
 <PatternLayout pattern="%d{ISO8601} %-5p [%t:%C{1}@%L] - %m%n"/></Console></Appenders>

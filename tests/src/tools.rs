@@ -1,36 +1,38 @@
-//! Where other projects' software is. A test that needs some fails when it is missing, and is not part
-//! of a plain `cargo test`.
+//! Locates third-party software for tests.
+//!
+//! A test fails if software that it needs is missing, so such tests are not part of a plain `cargo
+//! test`.
 
 use std::path::PathBuf;
 
-/// Debian's server (package `libzookeeper-java`).
+/// The ZooKeeper server from Debian's `libzookeeper-java` package.
 const DEBIAN_JAR: &str = "/usr/share/java/zookeeper.jar";
 
-/// What prints its log (package `libslf4j-java`, which the server's needs).
+/// The logging backend from `libslf4j-java`, on which Debian's ZooKeeper package depends.
 const DEBIAN_LOG_JAR: &str = "/usr/share/java/slf4j-simple.jar";
 
-/// The newest Apache release that a test can be held against.
+/// A ZooKeeper release that tests can run against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Release {
-    /// 3.8, from Debian's package.
+    /// ZooKeeper 3.8 from the Debian package.
     Debian38,
-    /// 3.9, the jars under `$ZKPEER/zk39`.
+    /// ZooKeeper 3.9 from `$ZKPEER/zk39`.
     Apache39,
     /// A release under `$ZKPEER/zk-older`, such as "3.5.10".
     Older(&'static str),
 }
 
 impl Release {
-    /// The reference for the 3.8 line. Debian's package is 3.8.0.
+    /// The reference release for the 3.8 series. Debian only packages 3.8.0.
     pub const LATEST_38: Release = Release::Older("3.8.6");
 }
 
-/// Where the jars of the peers are.
+/// Returns the directory in which `tests/setup.sh` installs third-party software.
 pub fn peer_root() -> PathBuf {
     std::env::var_os("ZKPEER").map_or_else(|| PathBuf::from("/opt/zkpeer"), PathBuf::from)
 }
 
-/// The Java class path of a release.
+/// Returns the Java class path of a release.
 pub fn class_path(release: Release) -> String {
     match release {
         Release::Debian38 => format!("{}:{DEBIAN_LOG_JAR}", installed(DEBIAN_JAR).display()),
@@ -48,33 +50,36 @@ pub fn class_path(release: Release) -> String {
     }
 }
 
-/// Has Java map the classes of a release instead of loading them, where `tests/setup.sh` has stored them.
+/// Returns the JVM option that speeds up startup with a class data sharing archive, if
+/// `tests/setup.sh` has created one for `release`.
 pub fn class_archive(release: Release) -> Option<String> {
     let archive = peer_root().join("zk39.jsa");
     let is_available = release == Release::Apache39 && archive.exists();
     is_available.then(|| format!("-XX:SharedArchiveFile={}", archive.display()))
 }
 
-/// The first executable of that name on the path, or in `/usr/sbin`, which not every user's path has.
+/// Searches for a program in `PATH` and then in `/usr/sbin`, which is missing from some users'
+/// `PATH`.
 pub fn which(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let dirs = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
     dirs.map(|dir| dir.join(name)).find(|file| file.is_file())
 }
 
-/// A program that the test cannot do without.
+/// Returns the path of a required program, and panics if it is not installed.
 pub fn tool(name: &str) -> PathBuf {
     which(name).unwrap_or_else(|| panic!("{name} is missing; tests/setup.sh installs it"))
 }
 
-/// A file or folder that the test cannot do without.
+/// Returns `path` after asserting that the file or directory exists.
 pub fn installed(path: impl Into<PathBuf>) -> PathBuf {
     let path = path.into();
     assert!(path.exists(), "{} is missing; tests/setup.sh installs it", path.display());
     path
 }
 
-/// Whether C programs run once more under valgrind. The gate saves that time by `ZK_TESTS_VALGRIND=no`.
+/// Returns whether C programs should also run under Valgrind. The CI gate sets
+/// `ZK_TESTS_VALGRIND=no` to save time.
 pub fn with_valgrind() -> bool {
     std::env::var("ZK_TESTS_VALGRIND").as_deref() != Ok("no")
 }

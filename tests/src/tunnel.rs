@@ -1,7 +1,6 @@
-//! TLS for tests that speak plain bytes: a port on loopback whose connections go on to a server by TLS.
+//! A tunnel that accepts plaintext connections on loopback and forwards them to a server over TLS.
 //!
-//! Whatever a test does over plain connections can so be done over TLS, with any certificate. It ends with
-//! the test.
+//! This allows any test that uses plaintext connections to run over TLS, with any certificate.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -12,17 +11,17 @@ use std::time::Duration;
 use zk_secure::store;
 use zk_secure::tls::{Client, Names, Settings, TlsStream};
 
-/// Time between two looks at a connection on which nothing happens.
+/// The polling interval for an idle connection.
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// The port.
+/// A local port that forwards its connections to a TLS server.
 #[derive(Debug)]
 pub struct Tunnel {
     address: SocketAddr,
     errors: Arc<Mutex<Vec<String>>>,
 }
 
-/// What a client of TLS is made of: the CA that it trusts, and its own certificate, if it has one.
+/// Returns TLS client settings that trust the CA in `trusted` and optionally present a certificate.
 pub fn settings(trusted: &Path, key_store: Option<&Path>) -> Settings {
     let read = |path: &Path| std::fs::read(path).expect("a test has written it");
     let mut settings = Settings {
@@ -39,7 +38,7 @@ pub fn settings(trusted: &Path, key_store: Option<&Path>) -> Settings {
 }
 
 impl Tunnel {
-    /// A port that leads to `server`.
+    /// Starts a tunnel to `server`.
     pub fn new(server: SocketAddr, settings: &Settings) -> Tunnel {
         let client = Client::new(settings).expect("settings that fit together");
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -47,7 +46,7 @@ impl Tunnel {
         let errors = Arc::new(Mutex::new(Vec::new()));
         let shared_errors = Arc::clone(&errors);
 
-        // It ends with the process: a test has no more than a few of them.
+        // The thread runs until the process exits, which is fine because tests create few tunnels.
         std::thread::spawn(move || {
             for plain in listener.incoming().map_while(Result::ok) {
                 let tls = client.open("localhost").expect("a name");
@@ -66,18 +65,18 @@ impl Tunnel {
         Tunnel { address, errors }
     }
 
-    /// Where a test connects.
+    /// Returns the address on which the tunnel accepts plaintext connections.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Why connections have failed so far.
+    /// Returns the errors of all connections that have failed so far.
     pub fn errors(&self) -> Vec<String> {
         self.errors.lock().expect("no thread panics with it").clone()
     }
 }
 
-/// Carries bytes both ways until one side ends.
+/// Relays bytes in both directions until either side closes its connection.
 fn relay(plain: &TcpStream, server: SocketAddr, mut tls: TlsStream) -> io::Result<()> {
     let mut upstream = TcpStream::connect(server)?;
     for stream in [plain, &upstream] {

@@ -1,15 +1,17 @@
-//! The one way for a test to wait: for the thing itself, with a deadline that only ends a hang.
+//! Polling helpers that let tests wait for a condition instead of sleeping.
 
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
-/// How long anything may take that must happen. No test of real processes has a shorter bound.
+/// The timeout for anything that is expected to happen. It exists only to detect hangs, so tests
+/// with real processes must not use a shorter one.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Polls until there is a value; `None` if a poll that began after `limit` has found none.
+/// Calls `poll` until it returns a value. Returns `None` once a call that started after `limit` has
+/// also failed.
 pub fn within<T>(limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
     let started = Instant::now();
     loop {
@@ -18,12 +20,13 @@ pub fn within<T>(limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Option
         if result.is_some() || waited > limit {
             return result;
         }
-        // Late by a few percent at most, so that measurements can use it too.
+        // Sleep for only a small fraction of the elapsed time, so that the result is accurate
+        // enough for benchmarks.
         std::thread::sleep((waited / 32).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 
-/// Polls until there is a value, and panics at the deadline.
+/// Calls `poll` until it returns a value, and panics after [`DEADLINE`].
 #[track_caller]
 pub fn value<T>(description: &str, poll: impl FnMut() -> Option<T>) -> T {
     let Some(result) = within(DEADLINE, poll) else {
@@ -32,13 +35,13 @@ pub fn value<T>(description: &str, poll: impl FnMut() -> Option<T>) -> T {
     result
 }
 
-/// Polls until a condition holds, and panics at the deadline.
+/// Polls until `condition` returns true, and panics after [`DEADLINE`].
 #[track_caller]
 pub fn until(description: &str, mut condition: impl FnMut() -> bool) {
     value(description, || condition().then_some(()));
 }
 
-/// Waits until a process ends. After `limit` it is killed, and the result is `None`.
+/// Waits for a process to exit. If `limit` elapses first, kills the process and returns `None`.
 pub fn exit(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
     let status = within(limit, || child.try_wait().expect("a child can be waited for"));
     if status.is_none() {

@@ -1,8 +1,8 @@
-//! The deliberate differences: each with its reason, and with the answer of either side.
+//! Checks the intentional differences between zk-agent and ZooKeeper.
 //!
-//! They are kept out of the long random sequence, because after them the two servers do not hold
-//! the same any more; each is shown here by itself, on fresh sessions. A side that does not answer as
-//! the table says fails: the table cannot go stale. `docs/COMPATIBILITY.md` mirrors it.
+//! The random sequence excludes these requests, because the servers would diverge after them. Each
+//! one is tested separately on new sessions instead. Both servers are checked against the table,
+//! which keeps it accurate. `docs/COMPATIBILITY.md` lists the same differences.
 
 use zk_wire::connect::ConnectRequest;
 use zk_wire::{Op, Writer};
@@ -14,18 +14,18 @@ use crate::raw::new_session;
 use crate::record;
 use crate::server::{Kind, Server};
 
-/// One difference.
+/// An intentional difference from ZooKeeper.
 #[derive(Debug)]
 pub struct Known {
-    /// Its name, as in the documentation.
+    /// The name used in the documentation.
     pub name: &'static str,
-    /// Why we differ.
+    /// The reason why zk-agent behaves differently.
     pub reason: &'static str,
-    /// What an Apache server does; `None` where it must not be asked, because it breaks.
+    /// ZooKeeper's behavior, or `None` if the request would break ZooKeeper and must not be sent.
     pub of_apache: Option<&'static str>,
-    /// What ours does.
+    /// zk-agent's behavior.
     pub ours: &'static str,
-    /// Provokes it and returns the observed behaviour.
+    /// A function that sends the request and describes the observed behavior.
     probe: fn(&Server) -> String,
 }
 
@@ -99,7 +99,8 @@ pub const TABLE: &[Known] = &[
     },
 ];
 
-/// The error of one request on a session of its own, and whether the connection goes on.
+/// Sends a request on a new session, and describes its result code and whether the connection
+/// stayed open.
 fn one_request(server: &Server, op: Op, record: &[u8]) -> String {
     let request: ConnectRequest<'_> = new_session(600_000);
     let mut conn = Conn::with(server.address(), &request).expect("a new session is granted");
@@ -115,8 +116,7 @@ fn connection_state(conn: &mut Conn) -> &'static str {
     if conn.receive_or_end().is_some() { "open" } else { "closed" }
 }
 
-/// Compares both sides with the table. The list has the deviations
-/// from the table.
+/// Runs the probes against both servers, and describes each result that does not match the table.
 pub fn check(apache: Kind, ours: Kind) -> Vec<String> {
     let mut mismatches = Vec::new();
     let mode = Mode { enforce_quota: true, pipeline_max: 1 };

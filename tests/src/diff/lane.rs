@@ -1,4 +1,4 @@
-//! One side of the comparison: a server, the sessions on it, and their replies.
+//! Manages the sessions on one of the two compared servers and collects their responses.
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Op, Reader};
@@ -9,56 +9,55 @@ use crate::raw::{Raw, Reply, framed, request};
 use crate::server::Server;
 use crate::wait::DEADLINE;
 
-/// The state of a slot.
+/// The session and connection of one simulated client.
 #[derive(Debug, Default)]
 struct Slot {
     session: Option<ConnectResponse>,
     raw: Option<Raw>,
 }
 
-/// What came back on a connection, made comparable.
+/// The normalized responses that one connection received during a step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Said {
-    /// One line for each reply and event, and one for the end of the connection.
+    /// One line for each reply or watch event, plus one if the connection was closed.
     pub lines: Vec<String>,
-    /// The paths of answers to creates.
+    /// The paths that successful create requests returned.
     pub created: Vec<Vec<u8>>,
-    /// The newest zxid in a header.
+    /// The highest zxid in any reply header.
     pub zxid: i64,
 }
 
 /// A server and its sessions.
 #[derive(Debug)]
 pub struct Lane {
-    /// The process; it is stopped with the lane.
     pub server: Server,
     slots: Vec<Slot>,
     names: Names,
 }
 
-/// The line for a connection that the server has ended.
+/// The line that is recorded when the server closes the connection.
 pub const CLOSED: &str = "closed";
-/// The line for a server that does not answer.
+/// The line that is recorded when the server does not respond in time.
 pub const SILENT: &str = "silent";
 
 impl Lane {
-    /// A lane with `slots` slots.
+    /// Wraps `server` with the given number of empty session slots.
     pub fn new(server: Server, slots: usize) -> Lane {
         let slots = (0..slots).map(|_| Slot::default()).collect();
         Lane { server, slots, names: Names::default() }
     }
 
-    /// Whether the slot has a connection.
+    /// Returns whether the slot has an open connection.
     pub fn live(&self, slot: usize) -> bool {
         self.slots[slot].raw.is_some()
     }
 
-    /// Whether the slot has a session, connected or not.
+    /// Returns whether the slot has a session, which may be disconnected.
     pub fn has_session(&self, slot: usize) -> bool {
         self.slots[slot].session.is_some()
     }
 
-    /// Drops the connection; the session stays.
+    /// Closes the slot's connection but keeps its session.
     pub fn hang_up(&mut self, slot: usize) {
         self.slots[slot].raw = None;
     }
@@ -82,8 +81,10 @@ impl Lane {
         self.slots[slot].raw.as_mut().expect("a live slot")
     }
 
-    /// Reads until the ping after the requests is answered, or the connection ends. `unordered`
-    /// when a session ends in this step: its ephemerals go in any order, all under one zxid.
+    /// Reads responses until the final ping is answered or the connection is closed.
+    ///
+    /// Set `unordered` if this step closes a session. Its ephemeral znodes are deleted in any order
+    /// under a single zxid, so the watch events for that zxid have to be sorted.
     pub fn collect(&mut self, slot: usize, requests: &[Request], unordered: bool) -> Said {
         let mut pongs = 1 + requests.iter().filter(|request| request.op == Op::PING).count();
         let mut pending_ops =
@@ -111,8 +112,10 @@ impl Lane {
         responses
     }
 
-    /// Reads the answer to a request that was sent alone; then the end of the connection where the
-    /// answer announces it, else the answer to another ping.
+    /// Reads the reply to a request that was not pipelined.
+    ///
+    /// After an error or a `closeSession`, this waits for the server to close the connection.
+    /// Otherwise, it sends a ping to confirm that the connection is still open.
     pub fn collect_alone(&mut self, slot: usize, request: &Request) -> Said {
         let mut responses = Said::default();
         let mut last_code = 0;
@@ -143,7 +146,8 @@ impl Lane {
         responses
     }
 
-    /// The next frame; the end of the connection becomes a line.
+    /// Reads the next frame. If the connection is closed or times out, records that and returns
+    /// `None`.
     fn next(&mut self, slot: usize, responses: &mut Said) -> Option<Reply> {
         match self.raw(slot).frame_within(DEADLINE) {
             Ok(Some(frame)) => Some(Reply::parse(&frame)),
@@ -166,8 +170,8 @@ impl Lane {
         responses.lines.push(self.names.reply(op, reply));
     }
 
-    /// Connects and sends a handshake. A connection that the slot has is left open until
-    /// [`Lane::shaken`].
+    /// Opens a connection and sends a handshake. The slot's previous connection stays open until
+    /// the response has been read.
     pub fn shake(&mut self, slot: usize, handshake: &Handshake) -> Raw {
         let mut raw = Raw::open(self.server.address());
         let existing = self.slots[slot].session.as_ref();
@@ -198,7 +202,8 @@ impl Lane {
         raw
     }
 
-    /// Reads the answer to a handshake, and what becomes of the slot's older connection.
+    /// Reads the handshake response, and records whether the server closes the slot's previous
+    /// connection.
     pub fn shaken(&mut self, slot: usize, handshake: &Handshake, mut raw: Raw) -> Said {
         let mut responses = Said::default();
         let response = match raw.frame_within(DEADLINE) {

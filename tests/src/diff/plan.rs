@@ -1,4 +1,4 @@
-//! What is sent next: requests of every operation, well formed and not, and handshakes.
+//! Generates random handshakes and requests, both well-formed and malformed.
 
 use zk_wire::multi::{SubRequest, SubRequests, encode_end, encode_header};
 use zk_wire::request::{CreateRequest, SetDataRequest};
@@ -10,64 +10,62 @@ use crate::rng::Rng;
 #[derive(Clone, Debug)]
 pub struct Request {
     pub xid: i32,
-    /// Its operation.
     pub op: Op,
-    /// Its record, which may be malformed.
+    /// The encoded record, which may be malformed.
     pub record: Vec<u8>,
 }
 
-/// Which session a handshake names.
+/// The session that a handshake asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whom {
-    /// None: a new session.
+    /// A new session.
     New,
-    /// That of the slot.
+    /// The slot's existing session.
     Own,
-    /// One that never was.
+    /// A session that has never existed.
     Unknown,
 }
 
-/// Which password it gives.
+/// The password that a handshake presents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Password {
-    /// The session's.
+    /// The session's actual password.
     Right,
-    /// Sixteen other bytes.
+    /// An incorrect password of the correct length.
     Wrong,
     Null,
-    /// Too few bytes.
+    /// A password that is too short.
     Short,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct Handshake {
-    /// Which session.
     pub whom: Whom,
-    /// Which password.
     pub password: Password,
-    /// Requested timeout in ms.
+    /// The requested session timeout.
     pub timeout_ms: i32,
     /// The newest zxid that the client claims to have seen.
     pub last_zxid: i64,
-    /// The trailing byte.
+    /// The trailing read-only flag, which older clients omit.
     pub read_only: Option<bool>,
     /// The protocol version.
     pub version: i32,
-    /// Bytes to leave out at the end of the record.
+    /// The number of bytes to remove from the end of the record.
     pub cut: usize,
 }
 
-/// What a run varies from episode to episode.
+/// The settings that vary between episodes.
 #[derive(Clone, Copy, Debug)]
 pub struct Mode {
-    /// Hard quotas are enforced. They look at applied state only, so one request at a time.
+    /// Whether hard quotas are enforced. Quota checks see only applied state, so requests must not
+    /// be pipelined in this mode.
     pub enforce_quota: bool,
-    /// Requests in flight on the busy session at most.
+    /// The maximum number of requests in flight on the active session.
     pub pipeline_max: usize,
 }
 
-/// Whether a request must be sent by itself: a server answers it before the queue of requests, so
-/// that it overtakes replies, or ends the connection.
+/// Returns whether a request must not be pipelined, because its reply can overtake earlier replies
+/// or because it closes the connection.
 pub fn is_alone(op: Op) -> bool {
     matches!(op, Op::AUTH | Op::SASL | Op::CLOSE_SESSION | Op::CHECK)
         || op.name().is_none()
@@ -127,7 +125,7 @@ const OPS: &[(u32, Op)] = &[
     (2, Op::WHO_AM_I),
 ];
 
-/// The next requests of a session.
+/// Generates the next batch of requests for a session.
 pub fn batch(rng: &mut Rng, seen: &Seen, mode: Mode, next_xid: &mut i32) -> Vec<Request> {
     let is_unpipelined = rng.one_in(14);
     let count = if is_unpipelined { 1 } else { 1 + rng.below(mode.pipeline_max) };
@@ -165,12 +163,14 @@ pub fn batch(rng: &mut Rng, seen: &Seen, mode: Mode, next_xid: &mut i32) -> Vec<
     requests
 }
 
-/// Whether Apache's answers to later requests depend on how soon it applies this one.
+/// Returns whether ZooKeeper's replies to later requests depend on how soon it applies this one.
 fn ends_batch(op: Op, record: &[u8]) -> bool {
     match op {
-        // They are checked against the old or the new list. Ours always uses the new one.
+        // ZooKeeper may check later requests against either the old or the new ACL, whereas
+        // zk-agent always uses the new one.
         Op::SET_ACL => true,
-        // A null in an ACL can throw, and the operations before it are not rolled back at once.
+        // A null in an ACL can make ZooKeeper throw an exception, in which case it does not
+        // immediately roll back the preceding operations.
         Op::MULTI => {
             let mut subs = SubRequests::new(Reader::new(record));
             std::iter::from_fn(|| subs.read_next().ok()?).skip(1).any(|sub| {
@@ -182,7 +182,7 @@ fn ends_batch(op: Op, record: &[u8]) -> bool {
     }
 }
 
-/// Cuts, lengthens or spoils a record now and then.
+/// Occasionally truncates, extends or corrupts a record.
 fn garble(rng: &mut Rng, op: Op, record: &mut Vec<u8>) {
     if matches!(op, Op::PING | Op::WHO_AM_I) {
         return;
@@ -285,7 +285,7 @@ fn put_create(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
     };
     out.put_int(flags);
     if op == Op::CREATE_TTL {
-        // Nothing may end by itself during a run: the smallest good TTL is a day.
+        // Znodes must not expire during a run, so the shortest valid TTL used here is one day.
         out.put_long(*rng.weighted(&[
             (12, 86_400_000),
             (2, (1 << 40) - 1),
@@ -333,11 +333,12 @@ fn put_multi(rng: &mut Rng, seen: &Seen, op: Op, out: &mut Vec<u8>) {
     }
 }
 
-/// Requests that leave an Apache server unusable, or that need a probe of their own (see `known`).
+/// Returns whether a request could leave ZooKeeper unusable. The `known` module tests such requests
+/// separately.
 fn breaks_zookeeper(op: Op, record: &[u8]) -> bool {
     let mut reader = Reader::new(record);
     match op {
-        // A create of the TTL kind without a TTL passes the checks and kills the server's apply.
+        // A `createTTL` without a TTL passes validation, but ZooKeeper fails when applying it.
         Op::CREATE_TTL => CreateRequest::decode_ttl(&mut reader).is_ok_and(|create| {
             create.ttl_ms < 0
                 || is_unsafe_quota_write(create.path.as_deref().unwrap_or(""), create.data)
@@ -353,7 +354,8 @@ fn breaks_zookeeper(op: Op, record: &[u8]) -> bool {
     }
 }
 
-/// Every place of a multi at which a record may begin, read as leniently as it goes.
+/// Returns everything in a multi that could be a create or `setData` record. Every offset is tried,
+/// because the multi may be malformed.
 fn sub_records(record: &[u8]) -> impl Iterator<Item = (Op, &[u8])> {
     record.windows(9).enumerate().filter_map(|(offset, header)| {
         let op = i32::from_be_bytes(header[..4].try_into().expect("four bytes"));
@@ -366,7 +368,8 @@ fn sub_records(record: &[u8]) -> impl Iterator<Item = (Op, &[u8])> {
     })
 }
 
-/// Texts of quota nodes that Java's parser throws on while it applies a transaction.
+/// Returns whether a write could store quota text that makes ZooKeeper's parser throw an exception
+/// while it applies a transaction.
 fn is_unsafe_quota_write(path: &str, data: Option<&[u8]>) -> bool {
     if path.ends_with("zookeeper_stats") {
         return true;
@@ -374,7 +377,7 @@ fn is_unsafe_quota_write(path: &str, data: Option<&[u8]>) -> bool {
     path.ends_with("zookeeper_limits") && !data.is_some_and(|data| data.starts_with(b"count="))
 }
 
-/// A handshake for a slot that has a session or has none.
+/// Generates a handshake, which usually resumes the slot's session if there is one.
 pub fn handshake(rng: &mut Rng, seen: &Seen, has_session: bool) -> Handshake {
     let whom = if has_session {
         *rng.weighted(&[(10, Whom::Own), (1, Whom::Unknown)])

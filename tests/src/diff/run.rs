@@ -1,4 +1,4 @@
-//! Lock-step: plans a step, sends it to both lanes, compares what came back.
+//! Runs the differential test by sending each step to both servers and comparing their responses.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,37 +11,36 @@ use crate::diff::value::{SUPER_DIGEST, Seen};
 use crate::rng::Rng;
 use crate::server::{Kind, Options, Server};
 
-/// Sessions side by side.
+/// The number of concurrent sessions.
 const SLOTS: usize = 6;
-/// Steps of history shown with a difference.
+/// The number of preceding steps to show in the transcript of a difference.
 const CONTEXT_STEPS: usize = 12;
 
-/// Many requests in flight, quotas that only warn.
+/// The mode in which requests are pipelined and exceeding a quota only logs a warning.
 pub const PIPELINE: Mode = Mode { enforce_quota: false, pipeline_max: 12 };
-/// Quotas are enforced. They look at applied state only, so one request at a time.
+/// The mode in which quotas are enforced and requests are sent one at a time.
 pub const QUOTA: Mode = Mode { enforce_quota: true, pipeline_max: 1 };
 
-/// What to compare, and how much.
+/// The parameters of a differential test run.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// The seed of everything.
     pub seed: u64,
-    /// Requests to send.
+    /// The total number of requests to send.
     pub requests: u64,
-    /// The server that is right.
+    /// The server whose behavior is considered correct.
     pub reference: Kind,
     /// The server under test.
     pub subject: Kind,
-    /// Different kinds of differences after which to give up.
+    /// The run stops after finding this many kinds of differences.
     pub kinds_max: usize,
-    /// The mode of every episode; unset, each third enforces quotas.
+    /// The mode for all episodes. If this is `None`, every third episode enforces quotas.
     pub mode: Option<Mode>,
-    /// Requests after which both servers begin again from empty.
+    /// The number of requests per episode. Each episode starts with two empty servers.
     pub episode: u64,
 }
 
 impl Setup {
-    /// The usual comparison of our server with the newest Apache one.
+    /// Returns the default setup, which compares zk-agent with ZooKeeper 3.9.
     pub fn new(seed: u64, requests: u64) -> Setup {
         let reference = Kind::Apache(crate::tools::Release::Apache39);
         let subject = Kind::Ours;
@@ -49,16 +48,16 @@ impl Setup {
     }
 }
 
-/// What a run found.
+/// The results of a differential test run.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// Requests sent to each side.
+    /// The number of requests sent to each server.
     pub requests: u64,
-    /// Replies and events compared.
+    /// The number of replies and watch events compared.
     pub lines: u64,
-    /// Differences by kind: how often, and the transcript of the first.
+    /// The number of occurrences and the first transcript for each kind of difference.
     pub differences: BTreeMap<String, (u64, String)>,
-    /// Answers of the reference by operation and error, to see what was tried.
+    /// The number of replies from the reference server for each operation and result code.
     pub coverage: BTreeMap<String, u64>,
 }
 
@@ -79,9 +78,9 @@ pub fn run(setup: &Setup) -> Outcome {
     outcome
 }
 
-/// The options under which both sides start.
+/// Returns the server options that both sides of the comparison use.
 pub fn options(kind: Kind, mode: Mode) -> Options {
-    // Nothing may happen by itself: no session expires, no container or TTL znode is reaped.
+    // Long timeouts ensure that no session expires and no container or TTL znode is removed.
     Options::new(kind)
         .line("minSessionTimeout=600000")
         .line("maxSessionTimeout=1200000")
@@ -91,7 +90,7 @@ pub fn options(kind: Kind, mode: Mode) -> Options {
         .property("znode.container.checkIntervalMs", "3600000")
 }
 
-/// Both lanes and what is planned for them.
+/// The two servers of an episode and the state of the request generator.
 struct Pair {
     seed: u64,
     rng: Rng,
@@ -104,7 +103,7 @@ struct Pair {
     steps: u64,
 }
 
-/// What came back from both sides on one slot.
+/// A slot number, followed by the responses of the reference server and the server under test.
 type Both = (usize, Said, Said);
 
 impl Pair {
@@ -124,7 +123,8 @@ impl Pair {
         }
     }
 
-    /// Plays `budget` requests. Returns the kind and the transcript of a difference.
+    /// Sends about `budget` requests. Stops at the first difference and returns its kind and
+    /// transcript.
     fn play(&mut self, budget: u64, outcome: &mut Outcome) -> Option<(String, String)> {
         let mut sent = 0;
         while sent < budget {
@@ -213,7 +213,7 @@ impl Pair {
         self.recent_steps.push_back(line);
     }
 
-    /// Compares; on a difference makes its transcript.
+    /// Compares the responses. If they differ, returns the kind of difference and a transcript.
     fn verify(
         &mut self,
         pairs: Vec<Both>,
@@ -231,7 +231,7 @@ impl Pair {
             for path in &left.created {
                 self.seen.path(path);
             }
-            // A server that is silent proves nothing, not even when both are.
+            // A timeout counts as a failure even if both servers time out.
             let silent = left.lines.last().is_some_and(|line| line == SILENT);
             different |= silent || left.lines != right.lines;
         }
@@ -243,7 +243,7 @@ impl Pair {
         Some((kind, self.transcript(&pairs, batch.len())))
     }
 
-    /// The request whose answer is the first that differs.
+    /// Returns the transcript line of the first request whose replies differ.
     fn request_of(&self, pairs: &[Both]) -> Option<&String> {
         let (slot, left, right) =
             pairs.iter().find(|(_, left, right)| left.lines != right.lines)?;
@@ -289,7 +289,7 @@ impl Pair {
     }
 }
 
-/// The first words of the first pair of lines that differ: operation and error of both.
+/// Classifies a difference by the operations and result codes in the first pair of differing lines.
 fn signature(pairs: &[Both]) -> Option<String> {
     let (_, left, right) = pairs.iter().find(|(_, left, right)| left.lines != right.lines)?;
     let index = (0..).find(|index| left.lines.get(*index) != right.lines.get(*index))?;
@@ -305,7 +305,7 @@ fn signature(pairs: &[Both]) -> Option<String> {
     })
 }
 
-/// Operation and error of a line.
+/// Extracts the operation and result code from a line.
 fn coverage_key(line: &str) -> String {
     let mut words = line.split(' ').filter(|word| {
         !word.starts_with("xid=") && !word.starts_with("zxid=") && !word.starts_with("session=")

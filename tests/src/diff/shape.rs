@@ -1,5 +1,7 @@
-//! Replies as comparable lines: every value in which two servers may rightly differ is replaced by
-//! a symbolic name, and nothing else is lost.
+//! Normalizes replies into lines of text that can be compared between servers.
+//!
+//! Values that may legitimately differ are replaced with symbolic names. Everything else is
+//! preserved.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +12,7 @@ use zk_wire::{Op, Reader, Stat};
 use crate::diff::text;
 use crate::raw::Reply;
 
-/// Symbolic names for the ids and times of one server.
+/// Assigns symbolic names to the session IDs and timestamps of one server.
 #[derive(Debug, Default)]
 pub struct Names {
     sessions: Vec<i64>,
@@ -18,7 +20,7 @@ pub struct Names {
 }
 
 impl Names {
-    /// A session by its place in the order of creation.
+    /// Names a session after the order in which it first appeared.
     fn session(&mut self, id: i64) -> String {
         if id == 0 {
             return "0".to_owned();
@@ -31,7 +33,8 @@ impl Names {
         format!("S{index}")
     }
 
-    /// A time by the zxid that set it: all times of one transaction are the same.
+    /// Names a timestamp after the zxid that set it, since all timestamps of a transaction should
+    /// be equal.
     fn time(&mut self, zxid: i64, time_ms: i64) -> String {
         if time_ms == 0 {
             return "0".to_owned();
@@ -61,7 +64,7 @@ impl Names {
         ))
     }
 
-    /// The answer to a handshake.
+    /// Formats a handshake response.
     pub fn connected(&mut self, response: &ConnectResponse) -> String {
         let id = self.session(response.session_id);
         let expected = match response.session_id {
@@ -79,7 +82,7 @@ impl Names {
         )
     }
 
-    /// A reply to `op`, or an event.
+    /// Formats a reply to `op`, or a watch event if `op` is `None`.
     pub fn reply(&mut self, op: Option<Op>, reply: &Reply) -> String {
         let header = reply.header;
         let mut line = format!("xid={} zxid={} {}", header.xid, header.zxid.0, header.code);
@@ -91,7 +94,7 @@ impl Names {
         let decoded = match op {
             None if header.xid == -1 => event(&mut reader),
             Some(op) if header.code.0 == 0 => self.record(op, &mut reader),
-            // A multiRead that fails on its way is answered with what it had read so far.
+            // A `multiRead` that fails partway still returns the results that it has collected.
             Some(Op::MULTI_READ) if !reader.is_empty() => self.multi(&mut reader),
             _ => Ok(String::new()),
         };
@@ -161,7 +164,7 @@ fn event(reader: &mut Reader<'_>) -> Result<String> {
     Ok(format!("event type={kind} state={state} {path}"))
 }
 
-/// An unordered list whose entries have `each` strings.
+/// Formats an unordered list, sorting its entries.
 fn strings(reader: &mut Reader<'_>, strings_per_entry: usize) -> Result<String> {
     let Some(count) = reader.count("strings")? else { return Ok("null".to_owned()) };
     let mut list = Vec::new();
@@ -176,8 +179,8 @@ fn strings(reader: &mut Reader<'_>, strings_per_entry: usize) -> Result<String> 
     Ok(format!("[{}]", list.join(", ")))
 }
 
-/// An ACL in its order, but for neighbours of one scheme with the same permissions: `auth` becomes
-/// the identities of the connection in the order of a hash set.
+/// Formats an ACL. Adjacent entries with the same scheme and permissions are sorted, because
+/// ZooKeeper expands `auth` to the client's identities in hash set order.
 fn acl(reader: &mut Reader<'_>) -> Result<String> {
     let Some(count) = reader.count("acl")? else { return Ok("null".to_owned()) };
     let mut list: Vec<(i32, String, String)> = Vec::new();

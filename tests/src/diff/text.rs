@@ -1,13 +1,13 @@
-//! Requests and strings as a reader of a transcript wants them.
+//! Formats requests and byte strings for transcripts.
 
 use zk_wire::{Op, Reader};
 
-/// Bytes as text, with everything unprintable escaped.
+/// Formats bytes as a quoted and escaped string, truncating long values.
 pub fn bytes(bytes: &[u8]) -> String {
     const SHOWN_BYTES_MAX: usize = 120;
     let mut text = format!("\"{}\"", bytes[..bytes.len().min(SHOWN_BYTES_MAX)].escape_ascii());
     if bytes.len() > SHOWN_BYTES_MAX {
-        // The sum distinguishes two long values that begin alike.
+        // The checksum distinguishes long values that have the same prefix.
         let sum = bytes
             .iter()
             .fold(7u64, |sum, byte| sum.wrapping_mul(131).wrapping_add(u64::from(*byte)));
@@ -16,12 +16,12 @@ pub fn bytes(bytes: &[u8]) -> String {
     text
 }
 
-/// A buffer or string that may be null.
+/// Formats a buffer or string that may be null.
 pub fn nullable(value: Option<&[u8]>) -> String {
     value.map_or_else(|| "null".to_owned(), bytes)
 }
 
-/// A request: operation, first string if there is one, and the whole record.
+/// Formats a request with its xid, operation, path (if any) and record.
 pub fn request(xid: i32, op: Op, record: &[u8]) -> String {
     let name = op.name().unwrap_or("unknown");
     let path = match op {

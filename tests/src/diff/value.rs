@@ -1,4 +1,4 @@
-//! The raw material of requests: paths, data, ACLs and numbers, good and bad.
+//! Generates valid and invalid paths, data, ACLs and versions for requests.
 
 use std::collections::VecDeque;
 
@@ -6,29 +6,30 @@ use zk_wire::Writer;
 
 use crate::rng::Rng;
 
-/// Names below which nothing but the test lives. Few, so that requests meet each other.
+/// The components of ordinary paths. There are only a few, so that requests often use the same
+/// znode.
 const NAMES: &[&str] = &["a", "b", "c"];
 
-/// Users with a password; the first is the super user of the servers under test.
+/// Digest credentials. The first entry is the superuser of the servers under test.
 pub const USERS: &[&str] = &["super:secret", "ann:pw", "bob:pw", "eve:"];
 
-/// The servers' setting for the super user: `super:` and base64 of the SHA-1 of `super:secret`.
+/// The `superDigest` setting, which contains the Base64-encoded SHA-1 hash of `super:secret`.
 pub const SUPER_DIGEST: &str = "super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
 
-/// A path or another string as bytes; `None` is null.
+/// A string or buffer in a request, where `None` means null.
 pub type Text = Option<Vec<u8>>;
 
-/// What has been seen on the reference server, so that requests hit it.
+/// State observed on the reference server, which lets generated requests refer to existing znodes.
 #[derive(Debug, Default)]
 pub struct Seen {
-    /// Paths of znodes that were created lately.
+    /// The paths of recently created znodes.
     pub paths: VecDeque<Vec<u8>>,
-    /// The newest zxid.
+    /// The highest zxid seen in a reply.
     pub zxid: i64,
 }
 
 impl Seen {
-    /// Remembers a path.
+    /// Remembers a path, evicting the oldest one if the list is full.
     pub fn path(&mut self, path: &[u8]) {
         const PATHS_MAX: usize = 60;
         if self.paths.len() == PATHS_MAX {
@@ -38,7 +39,7 @@ impl Seen {
     }
 }
 
-/// A path of the small universe.
+/// Generates a valid path with one to three components.
 pub fn plain_path(rng: &mut Rng) -> Vec<u8> {
     let depth = *rng.weighted(&[(4, 1), (4, 2), (2, 3)]);
     (0..depth).flat_map(|_| format!("/{}", rng.pick(NAMES)).into_bytes()).collect()
@@ -59,7 +60,7 @@ fn reserved_path(rng: &mut Rng) -> Vec<u8> {
     rng.pick(&choices).to_vec()
 }
 
-/// Each class of what a path may not be, and some that look bad and are not.
+/// Picks a path that either violates a validation rule or comes close to violating one.
 fn unusual_path(rng: &mut Rng) -> Vec<u8> {
     let choices: [&[u8]; 38] = [
         b"a",
@@ -104,7 +105,7 @@ fn unusual_path(rng: &mut Rng) -> Vec<u8> {
     rng.pick(&choices).to_vec()
 }
 
-/// Any path, mostly one that may exist.
+/// Generates a path that is usually valid, but sometimes reserved, malformed or null.
 pub fn path(rng: &mut Rng, seen: &Seen) -> Text {
     Some(match rng.below(100) {
         0..=59 => plain_path(rng),
@@ -121,7 +122,7 @@ pub fn path(rng: &mut Rng, seen: &Seen) -> Text {
     })
 }
 
-/// Data of a znode.
+/// Generates znode data, which may be null or empty.
 pub fn data(rng: &mut Rng) -> Text {
     match rng.below(20) {
         0..=1 => None,
@@ -137,7 +138,7 @@ pub fn data(rng: &mut Rng) -> Text {
     }
 }
 
-/// Limits of a quota as the shells of several releases write them.
+/// Picks quota limits in one of the formats that different zkCli releases write.
 pub fn quota_text(rng: &mut Rng) -> Vec<u8> {
     let choices = [
         "count=5,bytes=-1",
@@ -152,7 +153,7 @@ pub fn quota_text(rng: &mut Rng) -> Vec<u8> {
     rng.pick(&choices).as_bytes().to_vec()
 }
 
-/// An expected version, often the one that a znode has.
+/// Picks an expected version, favoring values that are likely to match.
 pub fn version(rng: &mut Rng) -> i32 {
     *rng.weighted(&[
         (10, -1),
@@ -196,14 +197,14 @@ fn ip_id(rng: &mut Rng) -> &'static str {
     pick_str(rng, &choices)
 }
 
-/// Scheme and id of an ACL entry.
+/// Generates the scheme and ID of an ACL entry.
 fn identity(rng: &mut Rng) -> (Text, Text) {
     let some = |text: &str| Some(text.as_bytes().to_vec());
     match rng.below(40) {
         0..=15 => (some("world"), some("anyone")),
         16..=20 => (some("auth"), some(pick_str(rng, &["", "x"]))),
         21..=25 => {
-            // The ids of ann:pw and bob:pw, and invalid ids.
+            // The first two IDs are the digests of `ann:pw` and `bob:pw`. The others match no user.
             let ids = [
                 "ann:RYbu6l5aZwqon8VWmkcGvezdzfc=",
                 "bob:ikIaKsbtGweaHnb/jKn7OHqbunM=",
@@ -229,7 +230,7 @@ fn identity(rng: &mut Rng) -> (Text, Text) {
     }
 }
 
-/// Appends an ACL vector of any shape.
+/// Appends a random ACL vector, which may be invalid.
 pub fn put_acl(rng: &mut Rng, out: &mut Vec<u8>) {
     if rng.below(10) < 6 {
         put_open_acl(out);
@@ -267,7 +268,7 @@ pub fn put_open_acl(out: &mut Vec<u8>) {
     zk_wire::Acl::encode_list(&zk_wire::Acl::open(), out);
 }
 
-/// A vector of paths; rarely null, or with a null in it.
+/// Appends a vector of paths. Occasionally the vector or one of its elements is null.
 pub fn put_paths(rng: &mut Rng, out: &mut Vec<u8>) {
     let count = *rng.weighted(&[(60, 0), (30, 1), (20, 2), (10, 4), (1, -1), (1, -2)]);
     out.put_int(count);
@@ -281,7 +282,7 @@ pub fn put_paths(rng: &mut Rng, out: &mut Vec<u8>) {
     }
 }
 
-/// The body of an auth packet. Many of them end the connection.
+/// Appends the body of an auth packet. Many of the variants make the server close the connection.
 pub fn put_auth(rng: &mut Rng, out: &mut Vec<u8>) {
     out.put_int(rng.below(3) as i32);
     let (scheme, auth): (Option<&str>, Option<Vec<u8>>) = match rng.below(24) {

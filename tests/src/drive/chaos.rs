@@ -1,5 +1,7 @@
-//! Events at random: several clients that send requests of every kind, good and bad, a disk that is
-//! late, time that jumps, snapshots that come and go.
+//! Generates random events for a replica.
+//!
+//! The events include valid and invalid requests from several clients, delayed disk syncs, clock
+//! jumps, and snapshots that succeed or fail.
 
 use std::collections::VecDeque;
 
@@ -16,7 +18,7 @@ use crate::rng::Rng;
 const CONNS: u32 = 6;
 const SESSIONS_KNOWN_MAX: usize = 8;
 
-/// Chooses the next event, from a seed.
+/// A seeded generator of replica events.
 #[derive(Debug)]
 pub struct Chaos {
     rng: Rng,
@@ -33,7 +35,7 @@ fn digest_of(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Settings under which everything happens sooner than it would.
+/// Returns a configuration with short timeouts and low limits, so that rare events occur often.
 pub fn config(seed: u64) -> Config {
     Config {
         seed,
@@ -51,13 +53,12 @@ pub fn config(seed: u64) -> Config {
     }
 }
 
-/// Where the clocks of a test begin.
+/// Returns the initial clock values for a test.
 pub fn start() -> Now {
     Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 }
 }
 
 impl Chaos {
-    /// Starts from a seed.
     pub fn new(seed: u64) -> Chaos {
         Chaos {
             rng: Rng::new(seed),
@@ -71,12 +72,13 @@ impl Chaos {
         }
     }
 
-    /// The random generator of this run, for a test's own decisions.
+    /// Returns the random number generator, so that a test can derive its own choices from the
+    /// seed.
     pub fn rng(&mut self) -> &mut Rng {
         &mut self.rng
     }
 
-    /// Forgets the connections, after a restart.
+    /// Resets the connection and disk state after the replica has restarted.
     pub fn forget(&mut self) {
         self.queue.clear();
         self.handshake_sent = [false; CONNS as usize];
@@ -84,7 +86,8 @@ impl Chaos {
         self.reported_snapshot = Zxid::ZERO;
     }
 
-    /// Takes what was sent: paths and sessions to come back to.
+    /// Consumes the replica's replies, and remembers their paths and session IDs for later
+    /// requests.
     pub fn look(&mut self, driver: &mut Driver) {
         for (_, body) in driver.sent.drain(..) {
             if body.len() == 36 || body.len() == 37 {
@@ -107,7 +110,7 @@ impl Chaos {
         }
     }
 
-    /// The next event for this driver.
+    /// Generates an event that is possible in the driver's current state.
     pub fn next(&mut self, driver: &Driver) -> Stimulus {
         if let Some(conn) = driver.closing.first() {
             self.queue

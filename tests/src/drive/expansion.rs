@@ -1,8 +1,8 @@
-//! A search for writes whose txn is too large for a member, although their request is small.
+//! Searches for small requests that expand into transactions too large for a member to accept.
 //!
-//! The server replaces each ACL entry `auth` by one entry for each identity of the client. So a txn
-//! grows with the product of the identities, their length, the entries of each ACL, and the parts of
-//! a multi.
+//! The server replaces each `auth` ACL entry with one entry per client identity. The transaction
+//! size is therefore proportional to the number of identities, their length, the number of ACL
+//! entries and the number of operations in a multi.
 
 use zk_core::Config;
 use zk_core::hash::Rng;
@@ -12,18 +12,18 @@ use zk_wire::{Acl, Code, Op};
 use super::{Driver, chaos};
 use crate::record;
 
-/// The limit that the manual states for default settings.
+/// The documented transaction size limit with default settings.
 const TXN_BYTES_MAX: usize = 16 << 20;
-/// An identity's entry in an ACL has at most this many bytes beside the user's name.
+/// The maximum size of an identity's ACL entry, excluding the user name.
 const ENTRY_BYTES: usize = 30;
 
-/// A number from 1 up to 2 to the power of `bits`, with all orders of magnitude equally likely.
+/// Returns a number in `1..2^bits`, with all orders of magnitude equally likely.
 fn any_size(rng: &mut Rng, bits: u64) -> usize {
     let magnitude = 1 << rng.below(bits);
     (magnitude + rng.below(magnitude)) as usize
 }
 
-/// A write whose ACL has this many entries `auth`.
+/// Generates a write request with up to `entries` ACL entries of the scheme `auth`.
 fn write(rng: &mut Rng, entries: usize) -> (Op, Vec<u8>) {
     let acl: Vec<_> = (1..=entries as i32).map(|perms| Acl::new(perms, "auth", "")).collect();
     let create = |acl| record::create_acl("/n", None, acl, flags::PERSISTENT_SEQUENTIAL);
@@ -42,7 +42,7 @@ fn write(rng: &mut Rng, entries: usize) -> (Op, Vec<u8>) {
 /// Sends one write that expands to a size near the limit. Returns whether it was accepted.
 ///
 /// # Errors
-/// If its txn is above the limit, or it is refused although it is below.
+/// Fails if the server logs a transaction above the limit or rejects one below it.
 pub fn run(seed: u64) -> Result<bool, String> {
     let rng = &mut Rng::new(seed);
     let password_digest = Some((|_| "hash".to_owned()) as fn(&[u8]) -> String);

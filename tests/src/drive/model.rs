@@ -1,8 +1,7 @@
-//! The simplest possible model of a tree of znodes: a map from paths, and the rules of the requests
-//! that change it. Slow, and easy to verify.
+//! A reference model of the znode tree, written to be easy to verify rather than fast.
 //!
-//! Knows create in its kinds, delete, setData, multi of these with check, and the end of sessions;
-//! ACLs are open and quotas are off.
+//! The model supports all variants of `create`, as well as `delete`, `setData`, `check`, `multi`
+//! and closing a session. It ignores ACLs and quotas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,49 +11,48 @@ use zk_wire::{Code, Op, Stat, StatPersisted};
 const CONTAINER: i64 = i64::MIN;
 const TTL_MARK: i64 = 0xff << 56;
 
-/// A znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     pub data: Option<Vec<u8>>,
-    /// As it is stored.
+    /// The stat in its stored form, which differs from the form that clients see.
     pub stat: StatPersisted,
 }
 
 /// A request that changes the tree.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// One of the create family: path or its beginning, data, flags as in the request, TTL in ms.
+    /// A variant of `create`, with its path or path prefix, data, flags and TTL in milliseconds.
     Create(Op, String, Option<Vec<u8>>, i32, i64),
-    /// delete, with the version that is expected.
+    /// A `delete` with its path and expected version.
     Delete(String, i32),
-    /// setData, with the version that is expected.
+    /// A `setData` with its path, data and expected version.
     SetData(String, Option<Vec<u8>>, i32),
-    /// The check of a multi.
+    /// A version check within a multi.
     Check(String, i32),
 }
 
 impl Change {
-    /// Whether it makes an ephemeral.
+    /// Returns whether the change creates an ephemeral znode.
     pub fn is_ephemeral(&self) -> bool {
         matches!(self, Change::Create(_, _, _, 1 | 3, _))
     }
 }
 
-/// What a change is answered with.
+/// The result of a successful change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The path that was created, with a stat from all but the plain create.
+    /// The path of the new znode. All variants except plain `create` also return its stat.
     Created(String, Option<Stat>),
-    /// Nothing but OK.
+    /// A success without a return value.
     Done,
     /// The stat after the change.
     Changed(Stat),
 }
 
-/// The tree.
+/// A znode tree that is represented as a flat map.
 #[derive(Clone, Debug)]
 pub struct Model {
-    /// Znodes; the root is the empty path.
+    /// All znodes by path. The root has the empty path.
     pub nodes: BTreeMap<String, Node>,
 }
 
@@ -67,7 +65,7 @@ fn check_version(actual: i32, expected: i32) -> Result<(), Code> {
 }
 
 impl Model {
-    /// The fresh database.
+    /// Returns the model of a new database, which contains only the system znodes.
     pub fn fresh() -> Model {
         let mut nodes = BTreeMap::new();
         for path in ["", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
@@ -80,7 +78,7 @@ impl Model {
         Model { nodes }
     }
 
-    /// Names of the children of a znode.
+    /// Returns the names of a znode's children.
     pub fn children(&self, path: &str) -> BTreeSet<String> {
         let prefix = format!("{path}/");
         let descendants = self.nodes.range(prefix.clone()..).map(|(path, _)| path);
@@ -89,7 +87,7 @@ impl Model {
         names.filter(|name| !name.contains('/')).map(str::to_owned).collect()
     }
 
-    /// The stat of a znode as a client sees it.
+    /// Returns the stat of a znode as a client would see it.
     pub fn stat(&self, path: &str) -> Option<Stat> {
         let node = self.nodes.get(path)?;
         let stat = &node.stat;
@@ -200,7 +198,8 @@ impl Model {
         parent.stat.pzxid = zxid;
     }
 
-    /// Applies all changes or none; the error names the change that failed, and why.
+    /// Applies `changes` atomically. On failure, returns the index and error code of the change
+    /// that failed.
     pub fn multi(
         &mut self,
         changes: &[Change],
@@ -222,7 +221,7 @@ impl Model {
         Ok(answers)
     }
 
-    /// A session ends, and its ephemerals with it.
+    /// Deletes the ephemeral znodes of a session.
     pub fn close_session(&mut self, session: i64, zxid: i64) {
         let owned = self.nodes.iter().filter(|(_, node)| node.stat.ephemeral_owner == session);
         let owned: Vec<String> = owned.map(|(path, _)| path.clone()).collect();
@@ -231,7 +230,7 @@ impl Model {
         }
     }
 
-    /// The digest of the whole tree, computed from scratch.
+    /// Computes the digest of the entire tree from scratch.
     pub fn digest(&self) -> u64 {
         let covered = self.nodes.iter().filter(|(path, _)| digested(path));
         covered

@@ -1,4 +1,4 @@
-//! The requests and replies of a history as bytes on a connection.
+//! Converts between the consistency checker's requests and replies and their wire format.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use crate::drive::model::{Answer, Change};
 use crate::history::{Reply, Request};
 use crate::{raw, record};
 
-/// The result of what was not tried because another part of the multi failed.
+/// The codes of operations that were rolled back or skipped because another part of a multi failed.
 const NOT_TRIED: [Code; 2] = [Code::OK, Code::RUNTIME_INCONSISTENCY];
 
-/// The operation and the record of a request.
+/// Returns the opcode and encoded record of a request.
 pub fn encode(request: &Request) -> (Op, Vec<u8>) {
     match request {
         Request::Change(change) => encode_change(change),
@@ -43,7 +43,7 @@ fn encode_change(change: &Change) -> (Op, Vec<u8>) {
     }
 }
 
-/// Decodes the answer to a request.
+/// Decodes the reply to `request`.
 pub fn decode(request: &Request, reply: &raw::Reply) -> Reply {
     let mut reader = Reader::new(&reply.record);
     let reader = &mut reader;

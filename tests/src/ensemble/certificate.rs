@@ -1,6 +1,6 @@
-//! The txns that an ensemble has committed, read from its members' logs.
+//! Reconstructs an ensemble's committed transactions from the logs of its members.
 //!
-//! Reads files of stopped servers, ours and Apache's, and changes none.
+//! This module reads both zk-agent and ZooKeeper files, and never modifies them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,24 +16,24 @@ use zk_wire::{Code, Op, Reader};
 
 use crate::history::{Committed, Kind};
 
-/// Txns by zxid, as bytes.
+/// Encoded transactions, indexed by zxid.
 pub type Log = BTreeMap<i64, Vec<u8>>;
 
-/// The data that a member left on its disk.
+/// The transaction log that was read from a member's data directory.
 #[derive(Clone, Debug)]
 pub struct Left {
-    /// The remaining part of its log.
+    /// The transactions that are still on disk.
     pub log: Log,
-    /// Our newest snapshot that precedes the whole log, such as one from the leader: the log
-    /// continues right after it.
+    /// The zxid of the newest zk-agent snapshot that precedes the entire log, such as one received
+    /// from the leader. The log continues directly after this snapshot.
     pub base: Option<i64>,
-    /// Whether Apache's files are among it. That server keeps its log when it is sent the database
-    /// instead: there may be holes, and a tail that was never committed.
+    /// Whether any of the log files were written by ZooKeeper. ZooKeeper keeps its old log when it
+    /// receives a snapshot, so the log may contain gaps and uncommitted transactions.
     pub apache: bool,
 }
 
 impl Left {
-    /// Reads a data directory: our segments, and Apache's files beside them.
+    /// Reads the zk-agent and ZooKeeper logs in the data directory of a stopped server.
     pub fn of(data_dir: &Path) -> Left {
         let mut log = Log::new();
         let files = ApacheFiles::list(&data_dir.join("version-2")).expect("a directory");
@@ -45,8 +45,10 @@ impl Left {
         Left { base: base(&agent_dir, &log), log, apache: !files.logs.is_empty() }
     }
 
-    /// Reads the log of a server of ours that may run, and may do with it whatever it does. `None`
-    /// when that cannot be read now. If the log still has the txn `seen`, those before it are left out.
+    /// Reads the log of a zk-agent server that may be modifying its files concurrently.
+    ///
+    /// Returns `None` if the log cannot be read consistently right now. If the log still contains
+    /// the zxid `seen`, earlier transactions are omitted.
     pub fn of_running(data_dir: &Path, seen: i64) -> Option<Left> {
         let agent_dir = data_dir.join("zk-agent");
         let before = list_segments(&agent_dir).ok()?;
@@ -57,45 +59,47 @@ impl Left {
         }
 
         let base = if seen > 0 { None } else { base(&agent_dir, &log) };
-        // Files of an earlier history of the directory must not be mixed with this one.
+        // If the directory changed during the read, the result could mix old and new files.
         let is_unchanged =
             list_segments(&agent_dir).ok()? == before && !agent_dir.join("rewrite").exists();
         is_unchanged.then_some(Left { base, log, apache: false })
     }
 
-    /// The newest txn.
+    /// Returns the zxid of the last transaction, or 0 if the log is empty.
     pub fn last(&self) -> i64 {
         self.log.last_key_value().map_or(0, |(zxid, _)| *zxid)
     }
 }
 
-/// The txns seen in any log at any time: a member's present log may begin later.
+/// An archive of every transaction seen in any member's log, including logs that were later purged
+/// or replaced.
 #[derive(Debug, Default)]
 pub struct Witness {
     log: Log,
-    /// The last committed txn of each epoch that is over; its first zxid if it has none.
+    /// The last committed zxid of each finished epoch. Its counter is 0 if the epoch committed
+    /// nothing.
     ends: BTreeMap<i64, i64>,
 }
 
 impl Witness {
-    /// Records that no later txn of this txn's epoch was committed.
+    /// Records that `zxid` is the last committed transaction of its epoch.
     pub fn set_end(&mut self, zxid: i64) {
         self.ends.insert(epoch(zxid), zxid);
     }
 
-    /// Takes what a member has now. Its newest txns may be cut later.
+    /// Adds a member's current log, whose last transactions may still be truncated later.
     ///
     /// # Panics
-    /// When it has other bytes for a zxid than another member has or had.
+    /// Panics if a different transaction has already been recorded for one of its zxids.
     pub fn take(&mut self, member: &Left) {
         if !member.apache {
             let zxids = || member.base.iter().chain(member.log.keys());
             for (previous, current) in zxids().zip(zxids().skip(1)) {
-                // The first txn of an epoch follows the last committed one of the previous epoch.
+                // An epoch's first transaction follows the last committed one of an earlier epoch.
                 if epoch(*previous) < epoch(*current) && *current as u32 == 1 {
                     let end = self.ends.entry(epoch(*previous)).or_insert(*previous);
                     *end = (*end).min(*previous);
-                    // The leaders of the epochs in between may have logged txns, and committed none.
+                    // Any epochs in between committed nothing, even if they logged transactions.
                     for skipped in epoch(*previous) + 1..epoch(*current) {
                         self.ends.insert(skipped, skipped << 32);
                     }
@@ -109,10 +113,11 @@ impl Witness {
         }
     }
 
-    /// All that was committed; `now` is what the members have at the end.
+    /// Returns all committed transactions, given the members' logs at the end of the test.
     ///
     /// # Panics
-    /// As [`Witness::take`]; when one of ours kept what was never committed, or a txn is nowhere.
+    /// Panics if the logs conflict, if a zk-agent server has kept an uncommitted transaction, or if
+    /// a committed transaction is missing from all logs.
     pub fn finish(mut self, final_logs: &[Left]) -> Log {
         for member in final_logs {
             self.take(member);
@@ -139,14 +144,14 @@ impl Witness {
 
 fn read_zookeeper_log(path: &Path, log: &mut Log) {
     let file = MappedFile::open(path).expect("a log file");
-    // A file may have been begun and no more when its server was killed.
+    // The header may be incomplete if the server was killed just after creating the file.
     let Ok(mut reader) = LogReader::new(&file).expect("a log can be read") else { return };
     while let Next::Record(record) = reader.next_record().expect("a log can be read") {
         log.insert(record.zxid.0, record.txn.to_vec());
     }
 }
 
-/// Reads from the txn `first` on, as far as the log is whole.
+/// Reads zk-agent's log into `log`, starting at the zxid `first`. Fails if the log has a gap.
 fn read_agent_log(dir: &Path, first: i64, log: &mut Log) -> Result<(), DiskError> {
     if !dir.is_dir() {
         return Ok(());
@@ -173,12 +178,12 @@ fn epoch(zxid: i64) -> i64 {
     zxid >> 32
 }
 
-/// The session of a txn.
+/// Returns the session ID of an encoded transaction.
 pub fn session(txn: &[u8]) -> i64 {
     TxnHeader::decode(&mut Reader::new(txn)).expect("a txn has a header").session
 }
 
-/// The txns in the format of the history checker.
+/// Converts a log to the format that the consistency checker uses.
 pub fn committed(log: &Log) -> Vec<Committed> {
     log.values().map(|bytes| decode_committed(bytes)).collect()
 }
@@ -203,7 +208,7 @@ fn decode_committed(bytes: &[u8]) -> Committed {
     }
 }
 
-/// Why a multi failed, when the txn is one that did.
+/// Returns the error code if the transaction is a failed multi.
 fn multi_error(bytes: &[u8]) -> Option<Code> {
     let mut reader = Reader::new(bytes);
     let header = TxnHeader::decode(&mut reader).expect("a txn has a header");
@@ -213,7 +218,8 @@ fn multi_error(bytes: &[u8]) -> Option<Code> {
     for _ in 0..reader.int("count").expect("a multi") {
         let op = Op(reader.int("type").expect("a part"));
         let part = reader.buffer("data").expect("a part").unwrap_or_default();
-        // An error is four bytes; see `same` for the others.
+        // A real error record has four bytes. See `is_same_txn` for why other records may be marked
+        // as errors.
         if let (Op::ERROR, Ok(code)) = (op, <[u8; 4]>::try_from(part)) {
             let code = Code(i32::from_be_bytes(code));
             if code != Code::OK && code != Code::RUNTIME_INCONSISTENCY {
@@ -224,8 +230,10 @@ fn multi_error(bytes: &[u8]) -> Option<Code> {
     None
 }
 
-/// Whether two servers hold the same txn: the same bytes. But of a multi that failed, Apache's leader sends
-/// the parts as they were to followers, and marked as errors to learners that catch up.
+/// Returns whether two encoded transactions are equivalent.
+///
+/// Their bytes must be identical unless they are a failed multi. A ZooKeeper leader broadcasts the
+/// operations of a failed multi unchanged, but marks them as errors for learners that catch up.
 fn is_same_txn(a: &[u8], b: &[u8]) -> bool {
     let header_len = TxnHeader::BYTES;
     a == b || (a.len() == b.len() && a[..header_len] == b[..header_len] && multi_error(a).is_some())
@@ -238,20 +246,21 @@ mod tests {
     use super::*;
     use crate::history::{self, Entry, Event, History, Promises, Reply, Request, Rule};
 
-    /// A log of txns, each with its epoch, counter, session and kind.
+    /// Builds a log from `(epoch, counter, session, opcode)` tuples.
     fn member_log(txns: &[(i32, u32, i64, Op)]) -> Left {
         let encoded = |&(epoch, counter, session, op): &(i32, u32, i64, Op)| {
             let zxid = Zxid::new(epoch, counter);
             let mut bytes = Vec::new();
             TxnHeader { session, cxid: 0, zxid, time_ms: 0, op }.encode(&mut bytes);
-            // The timeout, or the length of the list of ephemerals.
+            // The body is either the session timeout or an empty list of ephemeral znodes.
             bytes.put_int(if op == Op::CREATE_SESSION { 10_000 } else { 0 });
             (zxid.0, bytes)
         };
         Left { log: txns.iter().map(encoded).collect(), base: None, apache: false }
     }
 
-    /// The leader of epoch 3 has logged the end of session 7, and the leader of epoch 4 goes on without it.
+    /// Returns the committed log for a scenario in which the leader of epoch 3 logged the closing
+    /// of session 7, but the leader of epoch 4 never received that transaction.
     fn without_epoch_three() -> Log {
         let mut archive = Witness::default();
         let begin = (2, 1, 7, Op::CREATE_SESSION);

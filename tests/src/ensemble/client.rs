@@ -1,4 +1,4 @@
-//! One client of a load: a session, its connection, and what it may expect.
+//! A workload client that sends random requests on one session and records the results.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::TcpStream;
@@ -21,23 +21,23 @@ use crate::rng::Rng;
 /// Znodes that all clients compete for.
 const PATHS: [&str; 8] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/a/x/z", "/c", "/b/x/y"];
 
-/// Writes after which clients take other znodes: the search for an order of what was done to one of
-/// them decides within its steps only when that is not too much.
+/// The number of writes after which the clients switch to a new set of znodes. This keeps the
+/// operations per znode few enough for the linearizability search to finish.
 const ERA_WRITES: u64 = 1500;
 
-/// How long a server may be silent before the client goes elsewhere.
+/// How long a client waits for a response before it tries another server.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a client waits between two attempts to connect.
+/// The delay between connection attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// Requests that are sent before the first is answered.
+/// The maximum number of pipelined requests.
 const BATCH_MAX: usize = 4;
 
-/// Znodes with a number that a client makes before it deletes one of them each time.
+/// The number of sequential znodes that a client creates before it starts deleting them.
 const SEQUENTIAL_MAX: usize = 8;
 
-/// The kind of a watch, by the request that set it, as clients distinguish them.
+/// The watch types that a client tracks separately, depending on the request that set the watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Watch {
     Data,
@@ -45,7 +45,7 @@ enum Watch {
     Children,
 }
 
-/// The connection is over.
+/// Indicates that the connection was lost or should be closed.
 struct Gone;
 
 #[derive(Debug)]
@@ -58,21 +58,21 @@ pub struct Client {
     create2_in_multi: bool,
     session: Option<ConnectResponse>,
     cxid: i32,
-    /// What was asked for and not answered, in order: call, xid, request.
+    /// The call ID, xid and request of each unanswered call, in the order sent.
     pending: VecDeque<(u64, i32, Request)>,
     watches: BTreeSet<(String, Watch)>,
-    /// Znodes whose deletion the server reports once more, for another kind of restored watch. The
-    /// client records it once.
+    /// Paths with more than one type of restored watch. The server reports a deletion once for each
+    /// type, but the client records it only once.
     expected_duplicates: Vec<String>,
-    /// Newest zxid of an answer.
+    /// The highest zxid seen in a reply.
     last_zxid: i64,
-    /// The version of each znode when it was last heard of.
+    /// The last observed version of each znode.
     versions: BTreeMap<String, i32>,
     sequential_paths: Vec<String>,
 }
 
 impl Client {
-    /// A client without a session.
+    /// Creates a client that does not have a session yet.
     pub fn new(shared: Arc<Shared>, number: usize, plan: &Plan) -> Client {
         Client {
             shared,
@@ -92,7 +92,7 @@ impl Client {
         }
     }
 
-    /// Connects and works until the end.
+    /// Sends requests to randomly chosen servers until the workload is stopped.
     pub fn run(&mut self) {
         while !self.shared.stopped() {
             let index = self.rng.below(self.shared.places.len());
@@ -111,14 +111,14 @@ impl Client {
                 continue;
             };
 
-            // The connection ends somehow in any case.
+            // This call returns only when the connection is finished, so the error is expected.
             let _ = self.send_batches(&mut raw, index);
             self.pending.clear();
             self.shared.record(Event::Detached { session });
         }
     }
 
-    /// The handshake; the session that is served.
+    /// Creates or resumes the session and restores its watches. Returns the session ID.
     fn attach(&mut self, raw: &mut Raw) -> Result<i64, Gone> {
         let old = self.session.clone();
         let mut request =
@@ -155,13 +155,13 @@ impl Client {
         Ok(session_id)
     }
 
-    /// The session is over.
+    /// Discards the state of a session that was closed or has expired.
     fn forget_session(&mut self) {
         self.session = None;
         self.watches.clear();
     }
 
-    /// Sets again what was watched on the connection before.
+    /// Restores the watches from the previous connection.
     fn send_watches(&mut self, raw: &mut Raw) {
         let paths: Vec<&String> = self.watches.iter().map(|(path, _)| path).collect();
         let duplicates = paths.windows(2).filter(|pair| pair[0] == pair[1]);
@@ -268,7 +268,7 @@ impl Client {
         self.shared.record(Event::Watch { session, zxid, touch, path: event.path });
     }
 
-    /// Keeps what the next requests are made from.
+    /// Remembers the watches, versions and sequential znodes on which later requests depend.
     fn track_reply(&mut self, request: &Request, answer: &Reply) {
         if let Some((path, true)) = request.read_path() {
             let absent = *answer == Reply::Failed(Code::NO_NODE);
@@ -302,7 +302,7 @@ impl Client {
         }
     }
 
-    /// One of the znodes that all clients use now.
+    /// Picks one of the paths that all clients are currently using.
     fn path(&mut self) -> String {
         let era = self.shared.done() / ERA_WRITES;
         // A name that ends in a digit would look like a sequential znode.

@@ -1,4 +1,4 @@
-//! Whether the members of an ensemble hold the same: every znode, the newest zxid, the digests.
+//! Checks that all members of an ensemble have the same znodes, last zxid and digests.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,20 +10,23 @@ use crate::fixture::{Conn, sorted_strings};
 use crate::wait::DEADLINE;
 use crate::{four_letter, record};
 
-/// Comparisons that are made however long they take. Sessions expire and containers go during a slow one.
+/// The minimum number of attempts, regardless of the deadline. A slow comparison can fail merely
+/// because a session expired or a container was removed while it ran.
 const ATTEMPTS_MIN: usize = 8;
 
-/// The whole tree as a member shows it.
+/// The data, stat and encoded ACL of every znode on a server, indexed by path.
 pub type Tree = BTreeMap<String, (Option<Vec<u8>>, Stat, Vec<u8>)>;
 
-/// Each server fills this znode from its own settings, and no digest includes it.
+/// The znode that is excluded from the comparison. Each server fills it from its own configuration,
+/// and digests do not cover it.
 const CONFIG: &str = "/zookeeper/config";
 
-/// Everything that a server shows after a sync: data, stat, ACL; an error when a znode went meanwhile,
-/// as ephemerals and containers do.
+/// Syncs with the leader and reads a server's entire tree. Fails if a znode, such as an ephemeral
+/// or a container, disappears during the traversal.
 ///
 /// # Panics
-/// When it does not serve throughout. Nothing disturbs it, so that would be a needless election.
+/// Panics if the server stops serving clients. No faults are injected at this point, so that would
+/// indicate an unnecessary election.
 fn read_tree(address: SocketAddr) -> Result<Tree, String> {
     let mut conn = Conn::open(address);
     conn.ok(Op::SYNC, &record::path("/"));
@@ -56,7 +59,7 @@ fn read_tree(address: SocketAddr) -> Result<Tree, String> {
     Ok(tree)
 }
 
-/// Digests of the tree by zxid, as the word `hash` reports them.
+/// Returns the tree digests that the four-letter word `hash` reports, indexed by zxid.
 fn digests(address: SocketAddr) -> BTreeMap<String, String> {
     let text = four_letter::try_ask(address, "hash").unwrap_or_default();
     let pairs = text.lines().filter_map(|line| line.split_once(": "));
@@ -68,15 +71,15 @@ fn zxid(address: SocketAddr) -> Option<String> {
     four_letter::field(&text, "Zxid").map(str::to_owned)
 }
 
-/// Waits until all servers show the same tree and the same zxid while no client writes.
+/// Waits until all servers have the same tree and zxid. Clients must not be writing.
 ///
 /// # Panics
-/// When they do not converge in time.
+/// Panics if the servers do not converge in time.
 pub fn assert_equal_trees(addresses: &[SocketAddr]) {
     assert_equal_trees_after(addresses, |_| {});
 }
 
-/// As [`assert_equal_trees`], after `excuse` has taken known differences out of the trees.
+/// Like [`assert_equal_trees`], but first calls `normalize` to remove known differences.
 pub fn assert_equal_trees_after(
     addresses: &[SocketAddr],
     mut normalize: impl FnMut(&mut [&mut Tree]),
@@ -102,11 +105,13 @@ pub fn assert_equal_trees_after(
     }
 }
 
-/// As [`assert_equal_trees`], and compares the digests of the servers. Returns the number of zxids
-/// for which all reported one; a server that caught up since may have none.
+/// Like [`assert_equal_trees`], but also compares the digests.
+///
+/// Returns the number of zxids for which every server reported a digest. This can be zero if a
+/// server has only just caught up.
 ///
 /// # Panics
-/// When they do not converge in time, or two digests differ.
+/// Panics if the servers do not converge in time, or if their digests differ.
 pub fn assert_equal(addresses: &[SocketAddr]) -> usize {
     assert_equal_trees(addresses);
     let reported: Vec<BTreeMap<String, String>> =
@@ -122,7 +127,7 @@ pub fn assert_equal(addresses: &[SocketAddr]) -> usize {
     common
 }
 
-/// The first znodes that are not the same everywhere.
+/// Describes the first few znodes that differ between the servers.
 fn difference(trees: &[Result<Tree, String>]) -> String {
     let Ok(trees) = trees.iter().map(Result::as_ref).collect::<Result<Vec<&Tree>, _>>() else {
         let znodes: Vec<_> = trees.iter().map(|tree| tree.as_ref().map(Tree::len)).collect();

@@ -1,4 +1,4 @@
-//! Changes a txn in the log of a stopped member.
+//! Corrupts a transaction in the log of a stopped member.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -15,8 +15,9 @@ fn find(bytes: &[u8], text: &str) -> Option<usize> {
 }
 
 impl Ensemble {
-    /// Changes the first letter of a path, perhaps with a new checksum: then the file is whole, and the
-    /// tree is wrong. Returns the segment's bytes.
+    /// Changes the first letter of `path` in a server's log, and returns the modified segment.
+    ///
+    /// With `fix_checksum`, the file remains valid, so replaying it silently produces a wrong tree.
     pub fn falsify(&self, index: usize, path: &str, fix_checksum: bool) -> Vec<u8> {
         let segments = list_segments(&self.data_dir(index).join("zk-agent")).expect("a folder");
         let found = segments.into_iter().rev().find_map(|(_, segment)| {

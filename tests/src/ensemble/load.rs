@@ -1,8 +1,8 @@
-//! Clients that read and write without pause, move between servers, and record all their requests
-//! and replies.
+//! A workload of clients that continuously read and write while moving between servers.
 //!
-//! Each is a thread with its own session. After a connection fails, the client continues on another
-//! server; nothing is ever sent twice. The module `history` checks the records.
+//! Each client is a thread with its own session. When its connection fails, the client reconnects,
+//! but it never resends a request. All requests and replies are recorded for the consistency
+//! checker.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -19,10 +19,10 @@ use crate::history::{self, Entry, Event, History, Kind, Promises, Request, Summa
 use crate::wait;
 use crate::wait::DEADLINE;
 
-/// Steps of the search for an order, for each znode.
+/// The step limit of the linearizability search for each znode.
 const SEARCH_STEPS_MAX: usize = 300_000;
 
-/// Running clients; they end when this is dropped.
+/// A group of running clients, which stop when this value is dropped.
 #[derive(Debug)]
 pub struct Load {
     shared: Arc<Shared>,
@@ -30,7 +30,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Starts clients.
+    /// Starts the clients described by `plan`.
     pub fn start(servers: Vec<(SocketAddr, Use)>, plan: Plan) -> Load {
         let shared = Arc::new(Shared::new(servers));
         let client = |number: usize| {
@@ -41,18 +41,19 @@ impl Load {
         Load { shared, threads }
     }
 
-    /// Sets how a server may be used from now on; clients that may not stay leave soon.
+    /// Changes which requests a server may receive. Clients that no longer qualify disconnect after
+    /// their current batch.
     pub fn set_use(&self, index: usize, usage: Use) {
         self.shared.places[index].set_use(usage);
     }
 
-    /// Writes that were acknowledged so far.
+    /// Returns the number of writes acknowledged so far.
     pub fn done(&self) -> u64 {
         self.shared.done()
     }
 
-    /// Waits until `count` more writes were acknowledged, and calls `meanwhile` again and again;
-    /// false when that takes too long.
+    /// Waits until `count` more writes have been acknowledged, calling `on_poll` repeatedly in the
+    /// meantime. Returns false on timeout.
     pub fn progresses(&self, count: u64, mut on_poll: impl FnMut()) -> bool {
         let target = self.done() + count;
         let reached = wait::within(DEADLINE, || {
@@ -63,13 +64,13 @@ impl Load {
         reached.is_some()
     }
 
-    /// A client ends before its time only by a panic.
+    /// Asserts that no client thread has exited early, which would mean that it panicked.
     fn assert_clients_running(&self) {
         let ended = self.threads.iter().any(JoinHandle::is_finished);
         assert!(!ended, "a client was told what no server may say");
     }
 
-    /// Sends the clients away and waits until no connection is left; sessions stay.
+    /// Tells the clients to disconnect and waits until they have. Their sessions remain open.
     pub fn pause(&self) {
         self.shared.set_paused(true);
         wait::until("the clients have left", || {
@@ -78,15 +79,16 @@ impl Load {
         });
     }
 
-    /// Lets them come again.
+    /// Allows the clients to reconnect.
     pub fn resume(&self) {
         self.shared.set_paused(false);
     }
 
-    /// Lets the clients work until all servers have the same tree and digests, then disconnects them.
+    /// Runs the workload until all servers have the same tree and a digest in common, and then
+    /// pauses it.
     ///
     /// # Panics
-    /// When they don't, or nothing goes on.
+    /// Panics if the servers do not converge or the clients make no progress.
     pub fn settle(&self, servers: &[SocketAddr]) {
         for _ in 0..5 {
             self.resume();
@@ -99,10 +101,10 @@ impl Load {
         panic!("no zxid at which all servers told their digest");
     }
 
-    /// Ends the clients; returns their records.
+    /// Stops the clients and returns the recorded events.
     ///
     /// # Panics
-    /// When one of them received a reply that no server may send.
+    /// Panics if a client received an invalid reply.
     pub fn finish(mut self) -> Vec<Entry> {
         self.shared.stop();
         for thread in self.threads.drain(..) {
@@ -121,10 +123,10 @@ impl Drop for Load {
     }
 }
 
-/// Compares what clients saw with the committed txns.
+/// Checks the clients' observations against the committed transactions.
 ///
 /// # Panics
-/// When they contradict each other.
+/// Panics if they are inconsistent.
 pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
     let close = |entry: &Entry| match entry.event {
         Event::Invoke { session, cxid, request: Request::Close, .. } => Some((session, cxid)),
@@ -132,7 +134,7 @@ pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
     };
     let closes: BTreeSet<(i64, i32)> = entries.iter().filter_map(close).collect();
     let mut txns = certificate::committed(log);
-    // A refused closing is a txn of its own, and no write.
+    // A rejected `closeSession` is logged as an error transaction, but it is not a write.
     txns.retain(|txn| {
         let refused = matches!(txn.kind, Kind::Refused(_));
         !(refused && closes.contains(&(txn.session, txn.cxid)))
@@ -142,7 +144,7 @@ pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
     match history::check(&history, promises) {
         Ok(summary) => {
             if promises.linearizable_sync {
-                // A second opinion, which trusts no zxid.
+                // Cross-check the result with a search that does not rely on zxids.
                 let searched = search(&history.entries, SEARCH_STEPS_MAX);
                 let searched = searched.unwrap_or_else(|text| panic!("{text}"));
                 println!("{searched:?}");

@@ -1,26 +1,26 @@
-//! A member of an ensemble before it runs: its id, its role and its ports.
+//! Describes the ID, role and addresses of an ensemble member.
 
 use std::net::SocketAddr;
 
 use crate::ports::free_address;
 use crate::server::{Kind, Options, Server};
 
-/// One line of a list of servers, and the program behind it.
+/// A membership entry, together with the server implementation to run for it.
 #[derive(Clone, Copy, Debug)]
 pub struct Member {
     pub id: usize,
     pub kind: Kind,
-    /// `participant` or `observer`.
+    /// Either `participant` or `observer`.
     pub role: &'static str,
     pub client: SocketAddr,
     pub quorum: SocketAddr,
     pub election: SocketAddr,
-    /// Whether the line names the address for clients.
+    /// Whether the membership line includes the client address.
     pub lists_client: bool,
 }
 
 impl Member {
-    /// A voter with ports of its own on 127.0.0.1.
+    /// Creates a voter with newly allocated ports on 127.0.0.1.
     pub fn new(id: usize, kind: Kind) -> Member {
         Member {
             id,
@@ -33,7 +33,7 @@ impl Member {
         }
     }
 
-    /// Members with the ids from 1 on.
+    /// Creates one member for each pair of kind and role, with IDs starting at 1.
     pub fn all(kinds: &[(Kind, &'static str)]) -> Vec<Member> {
         (1..)
             .zip(kinds)
@@ -41,26 +41,27 @@ impl Member {
             .collect()
     }
 
-    /// The other members reach it at 127.0.0.ID.
+    /// Moves the quorum and election addresses to `127.0.0.ID`.
     pub fn on_own_host(mut self) -> Member {
         self.quorum.set_ip([127, 0, 0, self.id as u8].into());
         self.election.set_ip(self.quorum.ip());
         self
     }
 
-    /// Its line names the address for clients too.
+    /// Includes the client address in the membership line.
     pub fn listing_client(self) -> Member {
         Member { lists_client: true, ..self }
     }
 
-    /// Its line, as zoo.cfg and a reconfig have it.
+    /// Returns the `server.N=...` line for zoo.cfg or a reconfig request.
     pub fn line(&self) -> String {
         let Member { id, quorum, election, role, client, .. } = self;
         let line = format!("server.{id}={quorum}:{}:{role}", election.port());
         if self.lists_client { format!("{line};{client}") } else { line }
     }
 
-    /// Starts it with a list of servers and the options that `with` adds, and waits for nothing.
+    /// Starts the server without waiting for it to become ready. `configure` can adjust its
+    /// options.
     pub fn spawn(
         &self,
         membership: &[Member],

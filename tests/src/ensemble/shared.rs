@@ -1,4 +1,4 @@
-//! What the clients of a load share: where they may go, and what they have seen so far.
+//! The configuration and state that all clients of a workload share.
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -7,35 +7,35 @@ use std::time::SystemTime;
 
 use crate::history::{Entry, Event, Reply};
 
-/// How a server may be used.
+/// The requests that clients may send to a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Use {
-    /// Not at all.
+    /// Clients must not connect to the server.
     Not = 0,
-    /// Writes only. Apache's servers answer reads beside the next write, so the zxid of an answer
-    /// does not say exactly which state it shows.
+    /// Clients may only write. ZooKeeper serves reads concurrently with the next write, so the zxid
+    /// in a read reply does not identify the exact state that was read.
     Writes = 1,
-    /// Reads, watches and writes.
+    /// Clients may read, write and set watches.
     All = 2,
 }
 
-/// The number and the behaviour of the clients.
+/// The number and behavior of a workload's clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// Clients that read and write at places for [`Use::All`].
+    /// The number of clients that both read and write. They only use servers that allow reads.
     pub readers: usize,
-    /// Clients that write anywhere.
+    /// The number of clients that only write.
     pub writers: usize,
-    /// What their sessions ask for, in ms.
+    /// The requested session timeout.
     pub timeout_ms: i32,
-    /// Their random seed.
     pub seed: u64,
-    /// Whether the readers' multis may hold create2. They expect its stat, which neither Apache's members
-    /// under our leader give, nor any member under a leader of 3.8.0.
+    /// Whether readers may use `create2` in a multi. They expect a stat in the result, which is
+    /// missing if a ZooKeeper server follows a zk-agent leader or if the leader runs ZooKeeper
+    /// 3.8.0.
     pub create2_in_multi: bool,
 }
 
-/// A server that clients may go to.
+/// A server that the workload can connect to.
 #[derive(Debug)]
 pub struct Place {
     address: SocketAddr,
@@ -43,27 +43,25 @@ pub struct Place {
 }
 
 impl Place {
-    /// Where it is.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Sets how it may be used from now on.
+    /// Changes which requests the server may receive.
     pub fn set_use(&self, usage: Use) {
         self.usage.store(usage as u8, Ordering::Relaxed);
     }
 
-    /// Whether a client may be there.
+    /// Returns whether a client of the given type may use this server.
     pub fn serves(&self, is_reader: bool) -> bool {
         let required = if is_reader { Use::All } else { Use::Writes };
         self.usage.load(Ordering::Relaxed) >= required as u8
     }
 }
 
-/// What the clients share.
+/// The server list, recorded events and control flags of a workload.
 #[derive(Debug)]
 pub struct Shared {
-    /// Servers.
     pub places: Vec<Place>,
     entries: Mutex<Vec<Entry>>,
     calls: AtomicU64,
@@ -74,7 +72,6 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// The initial state, with the given use of each server.
     pub fn new(places: Vec<(SocketAddr, Use)>) -> Shared {
         let place = |(address, usage): (SocketAddr, Use)| Place {
             address,
@@ -96,27 +93,27 @@ impl Shared {
         std::mem::take(&mut *self.entries.lock().expect("no client panics while it writes down"))
     }
 
-    /// Writes that were acknowledged.
+    /// Returns the number of acknowledged writes.
     pub fn done(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
     }
 
-    /// Connections that serve a session.
+    /// Returns the number of clients that are currently connected with a session.
     pub fn attached(&self) -> u64 {
         self.attached.load(Ordering::Relaxed)
     }
 
-    /// Makes the clients disconnect, or reconnect.
+    /// Tells the clients to disconnect, or allows them to reconnect.
     pub fn set_paused(&self, paused: bool) {
         self.paused.store(paused, Ordering::Relaxed);
     }
 
-    /// Makes the clients end.
+    /// Tells the client threads to exit.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Relaxed);
     }
 
-    /// Records an event. The entries are in time order.
+    /// Records an event. Timestamps never decrease, even if the wall clock does.
     pub fn record(&self, event: Event) {
         match &event {
             Event::Attached { .. } => {
@@ -138,17 +135,17 @@ impl Shared {
         entries.push(Entry { at_ms, event });
     }
 
-    /// A number for a call.
+    /// Allocates a unique call ID.
     pub fn call(&self) -> u64 {
         self.calls.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Whether the clients must stay disconnected.
+    /// Returns whether the clients must stay disconnected.
     pub fn paused(&self) -> bool {
         self.paused.load(Ordering::Relaxed) || self.stopped()
     }
 
-    /// Whether the clients must end.
+    /// Returns whether the client threads must exit.
     pub fn stopped(&self) -> bool {
         self.stopped.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! Where the targets begin: good inputs, which are also the corpus.
+//! Generates the seed inputs from which fuzzing starts.
 
 use zk_wire::connect::ConnectRequest;
 use zk_wire::header::RequestHeader;
@@ -7,7 +7,7 @@ use zk_wire::{Acl, Code, Op, Writer};
 use crate::raw::{framed, new_session, request};
 use crate::record;
 
-/// One request of each kind, good, as (operation, record).
+/// Returns the opcode and a well-formed record for each kind of request.
 pub fn requests() -> Vec<(Op, Vec<u8>)> {
     let create = || record::create("/a", b"data", 0);
     let subs = [
@@ -57,14 +57,14 @@ pub fn requests() -> Vec<(Op, Vec<u8>)> {
     ]
 }
 
-/// The body of a handshake.
+/// Encodes a connect request for a new session.
 pub fn handshake(read_only: Option<bool>) -> Vec<u8> {
     let mut body = Vec::new();
     ConnectRequest { read_only, ..new_session(30_000) }.encode(&mut body);
     body
 }
 
-/// A whole session as a client sends it: the handshake and a request of each kind.
+/// Returns the bytes that a client sends for a handshake followed by one request of each kind.
 pub fn session() -> Vec<u8> {
     let mut bytes = framed(&handshake(Some(false)));
     for (xid, (op, record)) in (1..).zip(requests()) {
@@ -113,7 +113,7 @@ fn texts(list: &[&str]) -> Vec<Vec<u8>> {
     list.iter().map(|text| text.as_bytes().to_vec()).collect()
 }
 
-/// The corpus of a target that has no module of its own.
+/// Generates the seed inputs for targets that do not have their own generator.
 pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
     let bodies = || -> Vec<Vec<u8>> {
         let list = requests().into_iter();
@@ -166,7 +166,7 @@ pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
         ]),
         "moment" => texts(&["0x70000a1b2", "1h30m", "2026-03-02T10:14:07.250+01:00"]),
         "zoo_cfg" => texts(&[ZOO_CFG, "clientPort=2181\n", "a\\u0041=\\\n"]),
-        // Of these the input is a list of places to damage in a good file.
+        // The disk targets interpret their input as patches to apply to a valid file.
         _ => vec![Vec::new(), vec![0, 40, 1], vec![0x10, 0, 0x80, 0x10, 9, 0xff]],
     }
 }

@@ -1,4 +1,4 @@
-//! Targets of the core: txns, and whole sessions against a live replica without sockets.
+//! Fuzz targets that feed transactions and complete client sessions to the core.
 
 use zk_core::txn::Txn;
 use zk_core::{Config, Loader};
@@ -7,7 +7,7 @@ use zk_wire::frame::{self, Cut};
 use super::base;
 use crate::drive::{Driver, Stimulus, chaos, load};
 
-/// A txn decodes or does not, and a loader that is given it takes or refuses it.
+/// Checks that decoding and loading a transaction never panics.
 pub fn txn(bytes: &[u8]) {
     let Ok(txn) = Txn::decode(bytes) else { return };
     assert!(txn.author().is_none_or(|author| author.len() < bytes.len()));
@@ -16,7 +16,7 @@ pub fn txn(bytes: &[u8]) {
     loader.finish();
 }
 
-/// A replica that was sent all frames of a stream over one connection. Its disk is always quick.
+/// Sends all frames in `stream` to a new replica over one connection, syncing the log after each.
 fn run_stream(stream: &[u8]) -> Driver {
     let mut driver = Driver::new(Config::default(), chaos::start());
     driver.step(&Stimulus::Opened(0));
@@ -31,8 +31,8 @@ fn run_stream(stream: &[u8]) -> Driver {
     driver
 }
 
-/// A whole stream of a client: nothing in it breaks the replica, answers are whole frames, and what
-/// was made durable can be loaded again and gives the same tree.
+/// Checks that a replica survives any client stream, sends only complete frames, and writes a log
+/// from which the same tree can be recovered.
 pub fn session_stream(bytes: &[u8]) {
     let mut driver = run_stream(bytes);
     driver.step(&Stimulus::Tick(1, 1));
@@ -48,7 +48,7 @@ pub fn session_stream(bytes: &[u8]) {
     assert_eq!(loaded.tree.last_zxid(), driver.replica.tree().last_zxid());
 }
 
-/// The txns of a session that asks for one of everything.
+/// Returns the transactions of a session that sends one request of each kind.
 pub fn txns() -> Vec<Vec<u8>> {
     run_stream(&base::session()).log.into_iter().map(|(_, txn)| txn).collect()
 }

@@ -1,7 +1,7 @@
-//! Targets of the disk: a good file, damaged as the input says. What is read back must be what was
-//! written, up to the damage, or an error.
+//! Fuzz targets that corrupt a valid data file and read it back.
 //!
-//! The input is a list of three bytes each: a place (two bytes) and what is flipped there.
+//! A reader must either fail or return a prefix of the data that was written. The input is a
+//! sequence of three-byte patches, each consisting of a two-byte offset and an XOR mask.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -20,7 +20,7 @@ use zk_wire::{StatPersisted, Zxid};
 
 use crate::scratch::Scratch;
 
-/// Flips what the input names. True when something changed.
+/// Applies the patches in `input` to `file`, and returns whether its contents changed.
 fn damage(file: &mut [u8], input: &[u8]) -> bool {
     let before = file.to_vec();
     for patch in input.chunks_exact(3) {
@@ -54,7 +54,8 @@ fn segment() -> Vec<u8> {
     bytes
 }
 
-/// A damaged segment: what is handed on is a prefix of what was written; undamaged it is all.
+/// Checks that scanning a corrupted segment yields a prefix of its transactions, and that scanning
+/// an intact segment yields all of them.
 pub fn log_scan(input: &[u8]) {
     let mut bytes = segment();
     let damaged = damage(&mut bytes, input);
@@ -75,8 +76,9 @@ pub fn log_scan(input: &[u8]) {
         Ok(())
     });
     match outcome {
-        // The last batch was never known to be durable; everything before it was. Damage that also
-        // hits the later records can go unnoticed.
+        // Only the last batch may be dropped silently, because no later record marks it as durable.
+        // Several patches could also destroy those later records, so this check is limited to a
+        // single patch.
         Ok(_) if input.len() < 6 => {
             assert!(txns_read >= TXNS - 4, "durable txns are gone without a word");
         }
@@ -104,7 +106,7 @@ fn snapshot() -> &'static Vec<u8> {
     })
 }
 
-/// A damaged snapshot is refused; an undamaged one gives the pieces.
+/// Checks that a corrupted snapshot is rejected and that an intact one yields the original pieces.
 pub fn snapshot_load(input: &[u8]) {
     let mut bytes = snapshot().clone();
     let damaged = damage(&mut bytes, input);
@@ -125,8 +127,8 @@ pub fn snapshot_load(input: &[u8]) {
     assert_eq!(is_complete, !damaged, "damage is noticed, and nothing else");
 }
 
-/// A damaged log of Apache's: what is read is a prefix of what was written. The header's version
-/// and the bytes after the last record are not checked by that format.
+/// Checks that reading a corrupted ZooKeeper log yields a prefix of its transactions. The format
+/// does not protect the header's version field or the bytes after the last record.
 pub fn apache_log(input: &[u8]) {
     let mut bytes = Vec::new();
     put_header(&mut bytes);
@@ -158,7 +160,7 @@ pub fn apache_log(input: &[u8]) {
     assert!(damaged || txns_read == TXNS);
 }
 
-/// Takes an Apache snapshot and notes what it was given.
+/// Records the znodes that are read from a ZooKeeper snapshot.
 #[derive(Default)]
 struct Notes {
     znodes: Vec<(String, Option<Vec<u8>>)>,
@@ -200,7 +202,8 @@ fn znodes() -> Vec<(String, Option<Vec<u8>>)> {
     list.into_iter().map(|(path, data)| (path.to_owned(), data)).collect()
 }
 
-/// A damaged snapshot of Apache's is refused by its checksum; an undamaged one gives its znodes.
+/// Checks that a corrupted ZooKeeper snapshot causes no panic and that an intact one yields the
+/// original znodes.
 pub fn apache_snapshot(input: &[u8]) {
     let sessions = [(5i64, 4000i32), (6, 9000)];
     let mut writer = ApacheSnapshotWriter::new(Vec::new(), sessions.into_iter()).expect("memory");

@@ -1,4 +1,4 @@
-//! The target of the state that a stopping server leaves to the next process.
+//! A fuzz target for the state that a stopping server hands over to the next process.
 
 use zk_agent::handover::state::{KeptConn, State, seal};
 use zk_core::{Config, ConnId, Effects, Event, Replica};
@@ -8,10 +8,10 @@ use zk_wire::{Op, Writer};
 use crate::drive::{Driver, Stimulus, chaos, load};
 use crate::raw::new_session;
 
-/// The format and the checksum.
+/// The combined size of the format version and the checksum.
 const SEAL_BYTES: usize = 12;
 
-/// A server with two sessions, of which each has a watch.
+/// Returns a server with two sessions, each of which has one watch.
 fn server_with_watches() -> Driver {
     let mut driver = Driver::new(Config::default(), chaos::start());
     for conn in 0..2 {
@@ -29,7 +29,7 @@ fn server_with_watches() -> Driver {
     driver
 }
 
-/// The next process, after it has taken a state.
+/// Starts a new replica and makes it adopt `state`.
 fn adopt(state: &State, config: Config, effects: &mut Effects) -> Replica {
     let driver = server_with_watches();
     let loaded = load(&driver.config, None, &driver.log).expect("the log is whole");
@@ -45,8 +45,8 @@ fn adopted_watch_count(state: &State) -> u64 {
     adopt(state, Config::default(), &mut Effects::new()).status().data_watches as u64
 }
 
-/// A state is read or refused, also with a right checksum. Whatever is read breaks no replica, and leaves no
-/// watch when its connections have ended.
+/// Checks that decoding never panics, even if the checksum is valid. A replica must be able to
+/// adopt any decoded state, and must not leak watches after the connections close.
 pub fn handover_state(bytes: &[u8]) {
     let _ = State::decode(bytes);
     let Ok(state) = State::decode(&seal(bytes.get(SEAL_BYTES..).unwrap_or_default())) else {
@@ -61,7 +61,7 @@ pub fn handover_state(bytes: &[u8]) {
     assert!(replica.watches().is_empty());
 }
 
-/// The state of that server, with a ping that came during the hold.
+/// Returns a valid handover state that includes a ping received during the hold.
 pub fn corpus() -> Vec<Vec<u8>> {
     let Driver { mut replica, now, .. } = server_with_watches();
     let effects = &mut Effects::new();
@@ -93,7 +93,7 @@ pub fn corpus() -> Vec<Vec<u8>> {
 mod tests {
     use super::*;
 
-    /// What the first version of format 1 has made of [`corpus`].
+    /// The output of [`corpus`] as encoded by the first implementation of format 1.
     const FORMAT_1: &[u8] = include_bytes!("../../fuzz/corpus/handover_state/format-1");
 
     #[test]

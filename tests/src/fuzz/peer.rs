@@ -1,8 +1,8 @@
-//! A target for what other servers send: the election port, the quorum port, and what is dialed.
+//! A fuzz target for traffic from other servers on election and quorum connections.
 //!
-//! The input is a list of things that happen to one server of three, chosen by the first byte. It
-//! begins with what really happened to it in an ensemble; no socket, no clock, and a disk that is
-//! always quick.
+//! The first input byte selects one of three servers, and the rest encodes a sequence of events for
+//! it. The seed inputs are recordings from a working ensemble. The network and the clock are
+//! simulated, and disk operations complete immediately.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
@@ -18,14 +18,13 @@ use super::base;
 use crate::record;
 use crate::sim::disk::Disk;
 
-/// Servers.
 const SERVER_COUNT: usize = 3;
-/// Things the disk may have to do after one event, far above what any needs.
+/// The limit on disk operations after one event. Reaching it indicates an infinite loop.
 const DISK_OPERATIONS_MAX: usize = 1000;
-/// Connections that were dialed have numbers from here on in an input.
+/// The lowest number that refers to an outgoing connection in the input.
 const FIRST_DIALED: u8 = 128;
 
-/// What a tick is counted in.
+/// The unit in which tick events advance the clock.
 const TICK_MS: i64 = 50;
 
 const ACCEPT_ELECTION: u8 = 0;
@@ -37,14 +36,14 @@ const TICK: u8 = 5;
 const CLIENT: u8 = 6;
 const KINDS: u8 = 7;
 
-/// What a server wants of the network.
+/// A network operation that a server has requested.
 enum Out {
     Dial(PeerId, usize, Port),
     Send(PeerId, Vec<u8>),
     Close(PeerId),
 }
 
-/// A server and its disk.
+/// A replica with a simulated disk.
 struct Server {
     config: Config,
     replica: Replica,
@@ -98,7 +97,7 @@ impl Server {
         server
     }
 
-    /// An event, and whatever the disk has to do with it.
+    /// Delivers an event and completes all disk operations that result from it.
     fn handle(&mut self, event: Event<'_>) {
         self.step(event);
         for _ in 0..DISK_OPERATIONS_MAX {
@@ -151,7 +150,7 @@ impl Server {
         self.handle(Event::Tick);
     }
 
-    /// A frame of a client, which connects first if it is not connected.
+    /// Delivers a frame from a client, opening the client's connection first if necessary.
     fn client(&mut self, number: u32, frame: &[u8]) {
         let conn = ConnId(number);
         if self.clients.insert(number) {
@@ -165,8 +164,8 @@ impl Server {
     }
 }
 
-/// Whatever happens to a server, it continues after all connections have ended, and what it has on
-/// disk can be loaded.
+/// Checks that a server survives any sequence of events, stops serving once all peers have
+/// disconnected, and leaves data that can be loaded.
 pub fn peer_stream(input: &[u8]) {
     let Some((me, rest)) = input.split_first() else { return };
     let mut server = Server::new(1 + usize::from(*me) % SERVER_COUNT);
@@ -180,7 +179,8 @@ pub fn peer_stream(input: &[u8]) {
     server.disk.load(&server.config).expect("what was made durable can be loaded");
 }
 
-/// Replays the input's events on a server, as far as they are possible. Returns the open connections.
+/// Replays the encoded events, skipping any that are impossible in the current state. Returns the
+/// connections that are still open.
 fn replay(server: &mut Server, mut rest: &[u8]) -> BTreeSet<PeerId> {
     let mut open = BTreeSet::new();
     let mut used = BTreeSet::new();
@@ -242,10 +242,10 @@ fn apply_network_effects(
     }
 }
 
-/// A network between three servers, and what happens to one of them.
+/// A network of three servers that records the events of one server as a fuzz input.
 struct World {
     servers: Vec<Option<Server>>,
-    /// The other end of a connection.
+    /// Maps each connection endpoint to the opposite endpoint.
     links: HashMap<(usize, PeerId), (usize, PeerId)>,
     accepted: u64,
     queue: VecDeque<(usize, u8, PeerId, Vec<u8>)>,
@@ -263,7 +263,8 @@ impl World {
         self.input.extend_from_slice(&bytes[..length]);
     }
 
-    /// The name of a connection of the one that is looked at.
+    /// Returns the number that identifies a connection in the recording, assigning one if
+    /// necessary.
     fn connection_number(&mut self, peer: PeerId) -> u8 {
         let (list, base) = if peer.0 >= PeerId::ACCEPTED {
             (&mut self.accepted_peers, 0)
@@ -339,7 +340,7 @@ impl World {
         }
     }
 
-    /// Lets things happen for some ms.
+    /// Runs the servers for `ms` milliseconds of simulated time.
     fn advance(&mut self, ms: usize) {
         for _ in 0..ms / TICK_MS as usize {
             while let Some((to, kind, peer, bytes)) = self.queue.pop_front() {
@@ -368,7 +369,7 @@ impl World {
     }
 }
 
-/// The frames of a client that writes.
+/// Returns the frames of a client that opens a session and performs a few writes.
 fn frames() -> Vec<Vec<u8>> {
     let requests = [
         (Op::CREATE, record::create("/a", b"data", 0)),
@@ -386,8 +387,8 @@ fn frames() -> Vec<Vec<u8>> {
     frames
 }
 
-/// What happened to one server of an ensemble: an election, clients, the leader's end, another
-/// election, and one that comes late.
+/// Records the events of server `me` while two servers elect a leader, clients write, and the third
+/// server joins late.
 fn record_scenario(me: usize) -> Vec<u8> {
     let mut network = World {
         servers: (1..=SERVER_COUNT)
@@ -418,7 +419,7 @@ fn record_scenario(me: usize) -> Vec<u8> {
     network.input
 }
 
-/// What happened to the one that leads, and to one that follows.
+/// Returns one recording from a follower and one from the leader.
 pub fn corpus() -> Vec<Vec<u8>> {
     vec![record_scenario(1), record_scenario(2)]
 }
@@ -427,7 +428,8 @@ pub fn corpus() -> Vec<Vec<u8>> {
 mod tests {
     use super::*;
 
-    /// Goal: mutations begin deep inside: what was recorded makes the server lead, or follow, again.
+    /// Goal: replaying a recording makes the server lead or follow again, so that mutations reach
+    /// the later phases of the protocol.
     #[test]
     fn what_was_recorded_happens_again() {
         for input in corpus() {

@@ -1,5 +1,5 @@
-//! Targets for input that is read before authentication: key stores and certificates, the first bytes of a TLS
-//! connection, the tokens of SASL at both ends, and the files of users.
+//! Fuzz targets for input that is parsed before authentication, including key stores, certificates,
+//! TLS handshakes, SASL tokens and user files.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::sync::LazyLock;
@@ -11,7 +11,7 @@ use zk_secure::tls::{self, ClientCertificates, Names, Settings};
 use zk_secure::trust::{List, Role, Trust};
 use zk_secure::{certificate, store};
 
-/// The user of these targets, and a password that no message may hold.
+/// The credentials that these targets use. The password must never appear in a message.
 const USER: &str = "ann";
 const PASSWORD: &str = "pw-of-ann";
 
@@ -24,12 +24,13 @@ const JAAS: &str = "Server {\n  // users\n  \
 const NAMES: &str =
     "RULE:[2:$1-$2@$0](.*-h@R)s/-h@R/x/g\nRULE:[1:$1@$0](a+b*@.*)s/@.*//L\nDEFAULT\nzk/h@R";
 
-/// A store is read or refused, whatever its type; the password of the samples is `secret`.
+/// Checks that reading a key store of any type never panics. The samples use the password `secret`.
 pub fn key_store(bytes: &[u8]) {
     store::read_any(bytes, "secret");
 }
 
-/// A certificate is read or refused, and its subject is the same by both ways.
+/// Checks that both ways of reading a certificate's subject agree, and that an empty trust store
+/// rejects every certificate.
 pub fn certificate(bytes: &[u8]) {
     if let Ok(info) = certificate::read(bytes) {
         assert_eq!(certificate::subject(bytes), Ok(info.subject));
@@ -42,7 +43,7 @@ pub fn certificate(bytes: &[u8]) {
     assert!(trust.check(bytes, &[bytes.into()], Role::Client, 0).is_err(), "nothing is trusted");
 }
 
-/// One end of a connection, which has received these bytes and may get `step` of them at a time.
+/// A fake socket that returns at most `chunk_size` bytes per read and discards all writes.
 struct Wire<'a> {
     bytes: &'a [u8],
     chunk_size: usize,
@@ -85,8 +86,8 @@ static ENDPOINTS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
     (tls::Server::new(&settings).expect("settings"), tls::Client::new(&settings).expect("settings"))
 });
 
-/// The first bytes of a connection, at a server and at a client: the result does not depend on how
-/// they are cut, and no handshake succeeds without the keys.
+/// Feeds the input to a TLS server and a TLS client. The handshake must never succeed, and the
+/// result must not depend on how the input is split.
 pub fn tls_stream(bytes: &[u8]) {
     let outcome = |mut stream: tls::TlsStream, chunk_size: usize| {
         let result = stream.shake_hands(&mut Wire { bytes, chunk_size });
@@ -109,14 +110,16 @@ fn users() -> Users {
     users
 }
 
-/// A reason for the log: one line, and without the password.
+/// Asserts that an error message is safe to log: it has no control characters and does not leak the
+/// password.
 fn check_reason(reason: &str, input: &[u8]) {
     assert!(!reason.chars().any(char::is_control), "{reason:?}");
     let input_has_password = String::from_utf8_lossy(input).contains(PASSWORD);
     assert!(input_has_password || !reason.contains(PASSWORD), "{reason}");
 }
 
-/// A token of DIGEST-MD5 for each end, as the one that decides: a client without the password is refused.
+/// Feeds a DIGEST-MD5 token to both the server and the client. Neither may authenticate the wrong
+/// peer or leak the password.
 pub fn sasl_digest(token: &[u8]) {
     for mut server in [Server::new([7; 30]), Server::quorum([7; 30])] {
         assert!(matches!(server.step(&users(), &[]), Step::Continue(_)));
@@ -147,7 +150,8 @@ pub fn sasl_digest(token: &[u8]) {
     }
 }
 
-/// A JAAS file, and a file of users: they are read, or refused with a place that is there.
+/// Parses the input as a JAAS file and as a user file. Errors must fit on one line, and JAAS errors
+/// must have a valid position.
 pub fn jaas(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let property = |name: &str| (name == "name").then(|| "zk".to_owned());
@@ -168,7 +172,7 @@ pub fn jaas(bytes: &[u8]) {
     }
 }
 
-/// Rules for names of Kerberos, and in the last line a principal to which they are applied.
+/// Parses Kerberos name mapping rules and applies them to the principal on the last line.
 pub fn kerberos_names(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let (rules, principal) = text.rsplit_once('\n').unwrap_or(("DEFAULT", &text));
@@ -179,7 +183,7 @@ pub fn kerberos_names(bytes: &[u8]) {
     }
 }
 
-/// The tokens of an exchange that ends well.
+/// Returns the tokens of a successful DIGEST-MD5 exchange.
 fn tokens() -> Vec<Vec<u8>> {
     let mut server = Server::new([7; 30]);
     let users = users();
@@ -196,8 +200,8 @@ fn tokens() -> Vec<Vec<u8>> {
     tokens
 }
 
-/// The corpus of one of these targets. That of stores, certificates and handshakes is made by the tools of
-/// others, and has files alone.
+/// Generates the seed inputs for a target in this module. Sample key stores, certificates and
+/// handshakes come from third-party tools, so they exist only as corpus files.
 pub fn corpus(target: &str) -> Vec<Vec<u8>> {
     match target {
         "sasl_digest" => tokens(),

@@ -1,4 +1,5 @@
-//! Targets of the shell: the streams of a client port, of a port for other servers and of the admin port, and the file of settings.
+//! Fuzz targets for the shell's parsers, which read the client, peer and admin ports and the
+//! configuration file.
 
 use std::sync::Arc;
 
@@ -16,13 +17,14 @@ use zk_secure::sasl::digest::Users;
 
 use crate::scratch::Scratch;
 
-/// A client port sees the same items however the stream is cut, and takes no more than there is.
+/// Checks that client framing yields the same items however the stream is split, and never consumes
+/// more bytes than are available.
 pub fn client_stream(bytes: &[u8]) {
     let expected = items(bytes, bytes.len().max(1));
     assert_eq!(items(bytes, 7), expected);
 }
 
-/// An HTTP request is read or refused, and its body never exceeds its bound or the input.
+/// Checks that the body of an HTTP request never exceeds the size limit or the input length.
 pub fn http_request(bytes: &[u8]) {
     const BODY_BYTES_MAX: usize = 64;
     let end = bytes
@@ -39,7 +41,7 @@ pub fn http_request(bytes: &[u8]) {
     }
 }
 
-/// What comes out when `step` bytes arrive at a time.
+/// Returns the items that framing produces when the input arrives `chunk_size` bytes at a time.
 fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
     const MAX: usize = 1 << 16;
     let mut framing = Framing::default();
@@ -52,7 +54,8 @@ fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
         match item {
             Item::Frame(body) => out.push(body.to_vec()),
             Item::Oversized(head, _) => out.push(head[..8].to_vec()),
-            // How much of the stream follows the word depends on the cut.
+            // Ignore the bytes after a four-letter word, since their number depends on the chunk
+            // size.
             Item::Word(word, _) => {
                 out.push(word.text().as_bytes().to_vec());
                 return out;
@@ -77,7 +80,7 @@ fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
     }
 }
 
-/// A connection without the password never becomes a member's, whatever bytes it sends.
+/// Checks that a peer cannot authenticate without the password, whatever bytes it sends.
 pub fn peer_sasl(bytes: &[u8]) {
     let mut users = Users::default();
     users.add_lines("zk:quorumsecret").expect("a user");
@@ -101,7 +104,7 @@ pub fn peer_sasl(bytes: &[u8]) {
     }
 }
 
-/// A file of settings is read or refused, by line.
+/// Checks that configuration entries have valid line numbers and that errors fit on one line.
 pub fn zoo_cfg(bytes: &[u8]) {
     let lines = bytes.split(|byte| matches!(byte, b'\n' | b'\r')).count();
     if let Ok(entries) = parse_properties(bytes) {
@@ -117,7 +120,7 @@ pub fn zoo_cfg(bytes: &[u8]) {
     }
 }
 
-/// Any moment can be printed, and a printed zxid is read as the same one.
+/// Checks that any parsed point in time can be printed, and that zxids survive a round trip.
 pub fn moment(bytes: &[u8]) {
     let Ok(moment) = Moment::parse(&String::from_utf8_lossy(bytes), 1 << 40) else { return };
     let reparsed = Moment::parse(&moment.to_string(), 0);

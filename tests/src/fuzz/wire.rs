@@ -1,4 +1,4 @@
-//! Targets of the wire crate and of the client.
+//! Fuzz targets for the protocol decoders and the client's session state machine.
 
 use zk_wire::connect::ConnectRequest;
 use zk_wire::ensemble::{Ensemble, Rules};
@@ -11,7 +11,7 @@ use zk_wire::{Acl, Op, Reader, path as paths};
 use zkclient::State;
 use zkclient::session::{Config, Extra, Outcome, Session, WatchWish};
 
-/// A stream gives the same frames however it is looked at: whole, or as it grows.
+/// Checks that a stream yields the same frames whether it arrives at once or incrementally.
 pub fn frame_cut(bytes: &[u8]) {
     const MAX: usize = 1 << 16;
     let mut offset = 0;
@@ -30,7 +30,7 @@ pub fn frame_cut(bytes: &[u8]) {
     }
 }
 
-/// Any text can be parsed as a status record, and writing the record preserves its values.
+/// Checks that any text can be parsed as a status record and that its values survive a round trip.
 pub fn status_text(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let server = ServerStatus::parse(&text);
@@ -43,7 +43,7 @@ pub fn status_text(bytes: &[u8]) {
     }
 }
 
-/// A request decodes or does not; it never takes more than was given.
+/// Checks that decoding a request never panics or reads beyond the input.
 pub fn request(bytes: &[u8]) {
     let mut reader = Reader::new(bytes);
     let Ok(header) = RequestHeader::decode(&mut reader) else { return };
@@ -78,7 +78,7 @@ pub fn request(bytes: &[u8]) {
     assert!(!decoded || reader.rest().len() <= before);
 }
 
-/// A handshake that decodes is unchanged when it is written and read again.
+/// Checks that a decoded connect request survives a round trip.
 pub fn connect(bytes: &[u8]) {
     let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else { return };
     let mut out = Vec::new();
@@ -86,7 +86,7 @@ pub fn connect(bytes: &[u8]) {
     assert_eq!(ConnectRequest::decode(&mut Reader::new(&out)), Ok(request));
 }
 
-/// Decoding a multi ends, whatever its content.
+/// Checks that decoding a multi always terminates.
 pub fn multi(bytes: &[u8]) {
     let mut subs = SubRequests::new(Reader::new(bytes));
     let mut count = 0;
@@ -97,7 +97,8 @@ pub fn multi(bytes: &[u8]) {
     let _ = zkclient::multi::outcomes(bytes);
 }
 
-/// A list that can be skipped can also be decoded, and is unchanged when written again.
+/// Checks that scanning and decoding accept the same ACL lists, and that a decoded list survives a
+/// round trip.
 pub fn acl_list(bytes: &[u8]) {
     let mut reader = Reader::new(bytes);
     let Ok(list) = AclList::scan(&mut reader) else {
@@ -108,11 +109,11 @@ pub fn acl_list(bytes: &[u8]) {
     let mut out = Vec::new();
     Acl::encode_list(&decoded, &mut out);
     let reparsed = Acl::decode_list(&mut Reader::new(&out)).expect("what was written");
-    // Malformed text comes back as U+FFFD, and then stays.
+    // The first decoding has already replaced invalid UTF-8 with U+FFFD, so the text is stable.
     assert_eq!(reparsed.expect("not null"), decoded);
 }
 
-/// A path is accepted exactly when it follows the rules, which are written down here once more.
+/// Checks path validation against an independent implementation of the rules.
 pub fn path(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let forbidden = |c: char| {
@@ -135,8 +136,8 @@ pub fn path(bytes: &[u8]) {
     }
 }
 
-/// A client that is answered with anything takes it or gives the connection up; every completion
-/// leaves exactly once, and what the bytes are cut into makes no difference.
+/// Checks that the client completes every request exactly once, whatever the server sends, and that
+/// the result does not depend on how the input is split.
 pub fn reply(bytes: &[u8]) {
     let expected = feed_session(bytes, bytes.len().max(1));
     assert_eq!(
@@ -146,7 +147,8 @@ pub fn reply(bytes: &[u8]) {
     );
 }
 
-/// What a session makes of an answer: the state, and which completions left.
+/// Feeds `bytes` to a session with three pending requests. Returns the resulting state and the
+/// requests that were completed.
 fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
     let mut session: Session<u32, u32> = Session::new(Config::default());
     session.open();
@@ -195,7 +197,7 @@ fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
     (state, completed)
 }
 
-/// A configuration that is taken is written so that it is read as the same one, and then stays.
+/// Checks that any accepted membership survives a round trip through its text form.
 pub fn ensemble(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     for flags in 0..8u8 {
