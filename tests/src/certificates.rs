@@ -43,13 +43,14 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = key();
-        let certificate = params.self_signed(&key).expect("a certificate of a CA");
+        let certificate = params.self_signed(&key).expect("cannot sign the CA certificate");
         let authority = Authority {
             dir: dir.to_owned(),
             name: name.to_owned(),
             issuer: Issuer::new(params, key),
         };
-        std::fs::write(authority.path(), certificate.pem()).expect("a test can write its files");
+        std::fs::write(authority.path(), certificate.pem())
+            .expect("cannot write to the test directory");
         authority
     }
 
@@ -75,9 +76,11 @@ impl Authority {
         let subject_alt_name = |host: &String| match host.parse::<IpAddr>() {
             Ok(address) => SanType::IpAddress(address),
             Err(_) if host.contains("://") => {
-                SanType::URI(host.as_str().try_into().expect("an address in ASCII"))
+                SanType::URI(host.as_str().try_into().expect("the URI must be ASCII"))
             }
-            Err(_) => SanType::DnsName(host.as_str().try_into().expect("a name in ASCII")),
+            Err(_) => {
+                SanType::DnsName(host.as_str().try_into().expect("the host name must be ASCII"))
+            }
         };
         params.subject_alt_names = spec.hosts.iter().map(subject_alt_name).collect();
         if spec.usage.0 {
@@ -94,21 +97,23 @@ impl Authority {
         }
 
         let key = key();
-        let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
+        let certificate =
+            params.signed_by(&key, &self.issuer).expect("cannot sign the certificate");
         let path = self.dir.join(format!("{}.pem", spec.name));
         let text = certificate.pem() + &key.serialize_pem();
-        std::fs::write(&path, text).expect("a test can write its files");
+        std::fs::write(&path, text).expect("cannot write to the test directory");
         path
     }
 
     /// Writes a CRL that revokes `certificate` to `revoked.pem`, and returns the path.
     pub fn revoke(&self, certificate: &Path) -> PathBuf {
-        let bytes = std::fs::read(certificate).expect("it was issued");
-        let identity = store::identity(&bytes, "").expect("a certificate with its key").value;
-        let serial = certificate::read(&identity.chain[0]).expect("a certificate").serial;
+        let bytes = std::fs::read(certificate).expect("cannot read the certificate file");
+        let identity = store::identity(&bytes, "").expect("invalid key store").value;
+        let serial = certificate::read(&identity.chain[0]).expect("invalid certificate").serial;
         let digits = (0..serial.len()).step_by(2).map(|offset| &serial[offset..offset + 2]);
-        let serial: Vec<u8> =
-            digits.map(|pair| u8::from_str_radix(pair, 16).expect("hex")).collect();
+        let serial: Vec<u8> = digits
+            .map(|pair| u8::from_str_radix(pair, 16).expect("the serial number is not hexadecimal"))
+            .collect();
 
         let crl = CertificateRevocationListParams {
             this_update: (SystemTime::now() - DAY).into(),
@@ -123,10 +128,11 @@ impl Authority {
             }],
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let crl = crl.signed_by(&self.issuer).expect("a list");
+        let crl = crl.signed_by(&self.issuer).expect("cannot sign the CRL");
 
         let path = self.dir.join("revoked.pem");
-        std::fs::write(&path, crl.pem().expect("text")).expect("a test can write its files");
+        std::fs::write(&path, crl.pem().expect("cannot encode the CRL"))
+            .expect("cannot write to the test directory");
         path
     }
 }
@@ -142,5 +148,6 @@ fn params(name: &str) -> CertificateParams {
 }
 
 fn key() -> KeyPair {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("the system has random numbers")
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+        .expect("the system's random number generator failed")
 }

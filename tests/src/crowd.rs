@@ -71,9 +71,14 @@ impl Client {
 
     fn connect(&mut self, number: usize, address: SocketAddr, poll: &Poll) {
         let Ok(stream) = std::net::TcpStream::connect(address) else { return };
-        stream.set_nonblocking(true).and_then(|()| stream.set_nodelay(true)).expect("options");
+        stream
+            .set_nonblocking(true)
+            .and_then(|()| stream.set_nodelay(true))
+            .expect("cannot set socket options");
         let stream = self.stream.insert(TcpStream::from_std(stream));
-        poll.registry().register(stream, Token(number), Interest::READABLE).expect("a poll");
+        poll.registry()
+            .register(stream, Token(number), Interest::READABLE)
+            .expect("cannot register the socket");
 
         let (session_id, password) = match &self.session {
             Some(session) => (session.session_id, &session.password[..]),
@@ -126,7 +131,8 @@ impl Client {
     fn on_frame(&mut self, frame: &[u8], stats: &mut Noticed) -> Result<(), String> {
         let expected = self.expected.pop_front();
         if expected == Some(Due::Session) {
-            let session = ConnectResponse::decode(&mut Reader::new(frame)).expect("a response");
+            let session =
+                ConnectResponse::decode(&mut Reader::new(frame)).expect("invalid connect response");
             stats.open += 1;
             if session.session_id == 0 {
                 self.session = None;
@@ -143,11 +149,15 @@ impl Client {
             | (Some(Due::Event), -1, Code::OK) => {}
             (Some(Due::Written), 3, Code::OK) => {
                 self.version = Some(stat_of(&record).version);
-                let latency = self.sent_at.take().expect("it has asked").elapsed();
+                let latency = self
+                    .sent_at
+                    .take()
+                    .expect("received a reply without a pending request")
+                    .elapsed();
                 stats.periods += 1;
                 stats.longest = stats.longest.max(latency);
             }
-            _ => return Err(format!("{header:?} where {expected:?} is due")),
+            _ => return Err(format!("expected {expected:?}, but received {header:?}")),
         }
         Ok(())
     }
@@ -178,7 +188,7 @@ impl Crowd {
 
         let thread = std::thread::spawn(move || {
             let mut clients = Vec::from_iter((0..count).map(|_| Client::default()));
-            let mut poll = Poll::new().expect("a poll");
+            let mut poll = Poll::new().expect("cannot create the poller");
             let mut events = Events::with_capacity(1024);
             let started = Instant::now();
             let mut turns = 0;
@@ -200,7 +210,7 @@ impl Crowd {
 
                 // An interrupted poll returns no events, so the error can be ignored.
                 let _ = poll.poll(&mut events, Some(Duration::from_millis(1)));
-                let mut stats = shared.lock().expect("no panic");
+                let mut stats = shared.lock().expect("mutex poisoned");
                 for Token(number) in events.iter().map(|event| event.token()) {
                     clients[number].read(&mut buffer, &mut stats[number % addresses.len()]);
                 }
@@ -214,15 +224,15 @@ impl Crowd {
     /// This first waits until all clients are connected and the clients of each address have
     /// completed half a period's worth of requests.
     pub fn take(&self) -> Vec<Noticed> {
-        let lock_stats = || self.stats.lock().expect("no panic");
+        let lock_stats = || self.stats.lock().expect("mutex poisoned");
         let all_connected = |servers: &[Noticed]| {
             servers.iter().map(|stats| stats.open).sum::<usize>() == self.count
         };
-        wait::until("all clients", || all_connected(&lock_stats()));
+        wait::until("all clients are connected", || all_connected(&lock_stats()));
 
         let targets: Vec<usize> =
             lock_stats().iter().map(|stats| stats.periods + stats.open / 2).collect();
-        wait::until("replies", || {
+        wait::until("the clients receive replies", || {
             let servers = lock_stats();
             all_connected(&servers)
                 && servers.iter().zip(&targets).all(|(stats, target)| stats.periods > *target)

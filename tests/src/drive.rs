@@ -117,7 +117,7 @@ impl Driver {
         self.effects.clear();
         let event = match stimulus {
             Stimulus::Opened(conn) => {
-                assert!(self.open.insert(*conn), "connection {conn} is open");
+                assert!(self.open.insert(*conn), "connection {conn} is already open");
                 Event::ClientOpened {
                     conn: ConnId(*conn),
                     peer: IpAddr::V4(Ipv4Addr::LOCALHOST),
@@ -159,7 +159,7 @@ impl Driver {
                         self.sent.push((*conn, rest[4..4 + length].to_vec()));
                         rest = &rest[4 + length..];
                     }
-                    assert!(rest.is_empty(), "what is sent is whole frames");
+                    assert!(rest.is_empty(), "the replica sent a partial frame");
                 }
                 Effect::Close { conn } => {
                     self.closing.insert(conn.0);
@@ -175,13 +175,13 @@ impl Driver {
                     self.snapshot = Some(Snapshot { zxid: *zxid, pieces, complete: false });
                 }
                 Effect::SnapshotBytes { piece, last } => {
-                    let snapshot = self.snapshot.as_mut().expect("a piece comes after its begin");
-                    assert!(!snapshot.complete, "a piece comes behind the last one");
+                    let snapshot = self.snapshot.as_mut().expect("no snapshot is in progress");
+                    assert!(!snapshot.complete, "the snapshot is already complete");
                     snapshot.pieces.push(bytes[piece.clone()].to_vec());
                     snapshot.complete = *last;
                 }
                 Effect::Log { .. } | Effect::Refused { .. } | Effect::Audit(_) => {}
-                other => panic!("a server that is alone wants {other:?}"),
+                other => panic!("unexpected effect from a standalone server: {other:?}"),
             }
         }
     }
@@ -190,7 +190,7 @@ impl Driver {
     pub fn call(&mut self, op: Op, record: &[u8]) -> Code {
         self.step(&Stimulus::Frame(0, request(1, op, record)));
         self.settle();
-        let (_, reply) = self.sent.drain(..).next_back().expect("every request has a reply");
+        let (_, reply) = self.sent.drain(..).next_back().expect("the replica did not reply");
         Reply::parse(&reply).header.code
     }
 
@@ -285,11 +285,11 @@ impl Portrait {
                 data: tree.data(number).map(<[u8]>::to_vec),
                 acl: tree.acls.bytes(node.acl).to_vec(),
             };
-            assert_eq!(tree.find(path), Some(number), "{path:?} stands in the index");
+            assert_eq!(tree.find(path), Some(number), "wrong index entry for {path:?}");
             assert_eq!(tree.children(number).count(), node.children as usize, "{path:?}");
             znodes.insert(path.to_owned(), info);
         });
-        assert_eq!(znodes.len(), tree.len(), "every znode hangs on the root");
+        assert_eq!(znodes.len(), tree.len(), "some znodes are unreachable from the root");
 
         let owned = tree.owners();
         let owned =

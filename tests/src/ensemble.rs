@@ -98,7 +98,7 @@ impl Ensemble {
 
     /// Deletes all data of a stopped server except its `myid` file.
     pub fn wipe(&mut self, index: usize) {
-        assert!(!self.servers[index].runs(), "the disk of a running server is wiped");
+        assert!(!self.servers[index].runs(), "cannot wipe the disk of a running server");
         self.save_log(index);
         for name in ["zk-agent", "version-2"] {
             let _ = std::fs::remove_dir_all(self.data_dir(index).join(name));
@@ -125,7 +125,7 @@ impl Ensemble {
     /// elapsed time.
     pub fn first_write(&self, indexes: &[usize], path: &str) -> Duration {
         let started = Instant::now();
-        wait::until("a write", || {
+        wait::until("a write succeeds", || {
             let codes = indexes.iter().map(|index| try_create(self.address(*index), path, b""));
             codes.flatten().any(|code| code == Code::OK || code == Code::NODE_EXISTS)
         });
@@ -156,7 +156,10 @@ impl Ensemble {
     pub fn assert_no_mismatch(&self) {
         for server in &self.servers {
             let output = server.output();
-            assert!(!output.lines().any(is_mismatch), "two trees are not the same:\n{output}");
+            assert!(
+                !output.lines().any(is_mismatch),
+                "a server logged a digest mismatch:\n{output}"
+            );
         }
     }
 
@@ -185,8 +188,8 @@ impl Ensemble {
             leader = if serving >= count { ensemble.leader() } else { None };
             leader.is_some()
         };
-        self.wait_until(&format!("serving by {count}"), serving);
-        leader.expect("it was waited for")
+        self.wait_until(&format!("{count} servers are serving clients"), serving);
+        leader.expect("the wait only ends once there is a leader")
     }
 }
 

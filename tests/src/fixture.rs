@@ -46,7 +46,7 @@ pub struct Conn {
 impl Conn {
     /// Opens a new session with a timeout of 30 seconds.
     pub fn open(address: SocketAddr) -> Conn {
-        Conn::with(address, &new_session(30_000)).expect("a new session is granted")
+        Conn::with(address, &new_session(30_000)).expect("the server refused a new session")
     }
 
     /// Opens a new session with a timeout of 10 seconds. Returns `None` if the server is not
@@ -98,12 +98,12 @@ impl Conn {
 
     /// Returns the next reply, queuing any watch events that precede it.
     pub fn receive(&mut self) -> Reply {
-        self.receive_or_end().expect("a reply, and the server closed the connection")
+        self.receive_or_end().expect("the server closed the connection without replying")
     }
 
     /// Returns the next reply, or `None` if the server has closed the connection.
     pub fn receive_or_end(&mut self) -> Option<Reply> {
-        self.answer_within(DEADLINE).expect("a reply or the end within the patience of a test")
+        self.answer_within(DEADLINE).expect("timed out waiting for a reply")
     }
 
     /// Returns the next reply, or `None` if the server has closed the connection.
@@ -117,7 +117,7 @@ impl Conn {
             match reply.event() {
                 None => return Ok(Some(reply)),
                 Some(event) => {
-                    assert_eq!(event.state, 3, "a server sends events in state 3 only");
+                    assert_eq!(event.state, 3, "watch events must have the state SyncConnected");
                     let zxid = reply.header.zxid.0;
                     self.events.push_back(Event { kind: event.kind, path: event.path, zxid });
                 }
@@ -137,7 +137,7 @@ impl Conn {
     pub fn code(&mut self, op: Op, record: &[u8]) -> Code {
         let reply = self.call(op, record);
         if reply.header.code != Code::OK {
-            assert_eq!(reply.record, [], "{op:?}: a record behind an error");
+            assert_eq!(reply.record, [], "the error reply to {op:?} has a body");
         }
         reply.header.code
     }
@@ -152,21 +152,21 @@ impl Conn {
     /// Creates an empty znode with the open ACL, and returns the path that the server assigned.
     pub fn create(&mut self, path: &str, flags: i32) -> String {
         let body = self.ok(Op::CREATE, &crate::record::create(path, b"", flags));
-        Reader::new(&body).string("path").expect("a path").into_owned()
+        Reader::new(&body).string("path").expect("cannot decode the path").into_owned()
     }
 
     /// Returns the stat of a znode, which must exist.
     pub fn stat(&mut self, path: &str) -> Stat {
         let body = self.ok(Op::EXISTS, &crate::record::path_watch(path, false));
-        Stat::decode(&mut Reader::new(&body)).expect("a stat")
+        Stat::decode(&mut Reader::new(&body)).expect("cannot decode the stat")
     }
 
     /// Returns the data and stat of a znode, which must exist.
     pub fn data(&mut self, path: &str) -> (Option<Vec<u8>>, Stat) {
         let body = self.ok(Op::GET_DATA, &crate::record::path_watch(path, false));
         let mut reader = Reader::new(&body);
-        let data = reader.buffer("data").expect("data").map(<[u8]>::to_vec);
-        (data, Stat::decode(&mut reader).expect("a stat"))
+        let data = reader.buffer("data").expect("cannot decode the data").map(<[u8]>::to_vec);
+        (data, Stat::decode(&mut reader).expect("cannot decode the stat"))
     }
 
     /// Returns the sorted names of a znode's children.
@@ -206,7 +206,10 @@ impl Conn {
 
 /// Decodes the string vector at the start of `record` and sorts it.
 pub fn sorted_strings(record: &[u8]) -> Vec<String> {
-    let list = Reader::new(record).strings("strings").expect("strings").unwrap_or_default();
+    let list = Reader::new(record)
+        .strings("strings")
+        .expect("cannot decode the string list")
+        .unwrap_or_default();
     let mut list: Vec<String> = list.into_iter().map(|text| text.into_owned()).collect();
     list.sort();
     list
@@ -217,31 +220,31 @@ pub fn multi_results(record: &[u8]) -> Vec<(i32, i32)> {
     let mut reader = Reader::new(record);
     let mut results = Vec::new();
     loop {
-        let kind = reader.int("type").expect("a header");
-        let done = reader.boolean("done").expect("a header");
-        let code = reader.int("err").expect("a header");
+        let kind = reader.int("type").expect("truncated multi header");
+        let done = reader.boolean("done").expect("truncated multi header");
+        let code = reader.int("err").expect("truncated multi header");
         if done {
-            assert_eq!((kind, code), (-1, -1), "the end of a multi");
-            assert!(reader.is_empty(), "nothing stands behind the end of a multi");
+            assert_eq!((kind, code), (-1, -1), "invalid multi terminator");
+            assert!(reader.is_empty(), "unexpected bytes after the multi terminator");
             return results;
         }
 
         let op = Op(kind);
         match op {
             Op::CREATE | Op::CREATE2 => {
-                reader.string("path").expect("a path");
+                reader.string("path").expect("cannot decode the path");
             }
             Op::GET_DATA => {
-                reader.buffer("data").expect("data");
+                reader.buffer("data").expect("cannot decode the data");
             }
             Op::GET_CHILDREN => {
-                reader.strings("children").expect("children");
+                reader.strings("children").expect("cannot decode the child list");
             }
-            Op::ERROR => assert_eq!(reader.int("err").expect("an error"), code),
+            Op::ERROR => assert_eq!(reader.int("err").expect("missing error code"), code),
             _ => {}
         }
         if matches!(op, Op::CREATE2 | Op::SET_DATA | Op::GET_DATA) {
-            Stat::decode(&mut reader).expect("a stat");
+            Stat::decode(&mut reader).expect("cannot decode the stat");
         }
         results.push((kind, code));
     }
@@ -249,12 +252,12 @@ pub fn multi_results(record: &[u8]) -> Vec<(i32, i32)> {
 
 /// Decodes a record that holds only a stat.
 pub fn stat_of(record: &[u8]) -> Stat {
-    Stat::decode(&mut Reader::new(record)).expect("a stat")
+    Stat::decode(&mut Reader::new(record)).expect("cannot decode the stat")
 }
 
 /// Decodes the path and stat from the reply to `create2` or one of its variants.
 pub fn created(record: &[u8]) -> (String, Stat) {
     let mut reader = Reader::new(record);
-    let path = reader.string("path").expect("a path").into_owned();
-    (path, Stat::decode(&mut reader).expect("a stat"))
+    let path = reader.string("path").expect("cannot decode the path").into_owned();
+    (path, Stat::decode(&mut reader).expect("cannot decode the stat"))
 }

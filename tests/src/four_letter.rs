@@ -8,7 +8,7 @@ use crate::wait::DEADLINE;
 
 /// Sends `word` and returns the complete response.
 pub fn ask(address: SocketAddr, word: &str) -> String {
-    try_ask(address, word).unwrap_or_else(|| panic!("{address} does not answer {word}"))
+    try_ask(address, word).unwrap_or_else(|| panic!("{address} did not respond to {word}"))
 }
 
 /// Sends `word` and returns the response, or `None` if the server is unreachable or times out.
@@ -29,7 +29,7 @@ pub fn mode(address: SocketAddr) -> Option<String> {
 pub fn ask_within(address: SocketAddr, word: &str, limit: Duration) -> Option<String> {
     let mut raw = Raw::over(TcpStream::connect_timeout(&address, limit).ok()?);
     raw.send(word.as_bytes());
-    Some(String::from_utf8(raw.rest_within(limit).ok()?).expect("text"))
+    Some(String::from_utf8(raw.rest_within(limit).ok()?).expect("the response is not valid UTF-8"))
 }
 
 /// Returns the value of `label` in the output of `srvr`, `mntr` or `conf`.

@@ -58,7 +58,7 @@ impl Shared {
             Mishap::Loss => {}
             Mishap::Expiry => {
                 let locked = self.session.lock().unwrap();
-                let session = locked.as_ref().expect("it has sent a request");
+                let session = locked.as_ref().expect("the client has no session yet");
                 let mut conn =
                     Conn::reattach(self.servers[0], session, session.timeout_ms).unwrap();
                 conn.send(Op::CLOSE_SESSION, &[]);
@@ -151,7 +151,7 @@ impl Drop for Proxy {
 /// called with each message number and, if `pairs` is true, with each pair of numbers.
 pub fn for_each_message(pairs: bool, run: impl Fn(&[usize]) -> usize + Sync) {
     let count = run(&[]);
-    assert!(count >= 2, "{count} messages");
+    assert!(count >= 2, "expected at least one request and reply, but counted {count} messages");
     let mut cases: Vec<_> = (0..count).map(|first| vec![first]).collect();
     if pairs {
         for first in 0..count {

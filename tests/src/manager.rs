@@ -39,22 +39,23 @@ fn listen(socket: &OwnedFd, stored: &Mutex<Kept>, synced: &mpsc::Sender<()>) {
     loop {
         let (count, mut fds) = match pass_fds::receive(socket, &mut bytes) {
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            received => received.expect("a message"),
+            received => received.expect("cannot receive a notification"),
         };
 
         let text = String::from_utf8_lossy(&bytes[..count]);
-        let mut stored = stored.lock().expect("no panic");
+        let mut stored = stored.lock().expect("mutex poisoned");
         match Vec::from_iter(text.lines())[..] {
             ["FDSTORE=1", "FDNAME=connection", ..] => stored.connection = fds.pop(),
             ["FDSTORE=1", "FDNAME=state", ..] => {
-                let file = File::from(fds.pop().expect("a file"));
-                let mut state = vec![0; file.metadata().expect("a size").len() as usize];
-                file.read_exact_at(&mut state, 0).expect("its bytes");
+                let file = File::from(fds.pop().expect("FDSTORE=1 was sent without a descriptor"));
+                let mut state =
+                    vec![0; file.metadata().expect("cannot stat the state file").len() as usize];
+                file.read_exact_at(&mut state, 0).expect("cannot read the state file");
                 stored.state = Some(state);
             }
             ["FDSTOREREMOVE=1", "FDNAME=connection"] => stored.connection = None,
             ["FDSTOREREMOVE=1", "FDNAME=state"] => stored.state = None,
-            ["SYNC"] => synced.send(()).expect("the test waits"),
+            ["SYNC"] => synced.send(()).expect("the service manager was dropped"),
             ["END"] => return,
             _ => {}
         }
@@ -63,7 +64,9 @@ fn listen(socket: &OwnedFd, stored: &Mutex<Kept>, synced: &mpsc::Sender<()>) {
 
 impl Manager {
     pub fn new(home: &Path) -> Manager {
-        let socket = UnixDatagram::bind(home.join("notify")).expect("a socket").into();
+        let socket = UnixDatagram::bind(home.join("notify"))
+            .expect("cannot bind the notification socket")
+            .into();
         let (sender, synced) = mpsc::channel();
         let stored = Arc::<Mutex<Kept>>::default();
         let shared = stored.clone();
@@ -77,9 +80,9 @@ impl Manager {
 
     /// Waits until all notifications sent so far have been processed, and takes the stored data.
     pub fn take(&self) -> Kept {
-        self.send("SYNC").expect("the thread listens");
-        self.synced.lock().expect("no panic").recv().expect("the thread answers");
-        std::mem::take(&mut self.stored.lock().expect("no panic"))
+        self.send("SYNC").expect("cannot send to the notification socket");
+        self.synced.lock().expect("mutex poisoned").recv().expect("the listener thread has exited");
+        std::mem::take(&mut self.stored.lock().expect("mutex poisoned"))
     }
 
     /// Returns a command that runs `program` and passes `stored` to it.
@@ -91,12 +94,13 @@ impl Manager {
         let mut names = Vec::new();
         let mut script = String::new();
         if let Some(fd) = &stored.connection {
-            command.stdin(Stdio::from(fd.try_clone().expect("a descriptor")));
+            command.stdin(Stdio::from(fd.try_clone().expect("cannot duplicate the descriptor")));
             names.push("connection");
             script += "exec 3<&0 0</dev/null; ";
         }
         if let Some(bytes) = &stored.state {
-            std::fs::write(self.home.join("state"), bytes).expect("a test can write its files");
+            std::fs::write(self.home.join("state"), bytes)
+                .expect("cannot write to the test directory");
             script += &format!("exec {}<state; ", 3 + names.len());
             names.push("state");
         }
@@ -106,7 +110,7 @@ impl Manager {
             script += &format!("LISTEN_PID=$$ LISTEN_FDS={count} LISTEN_FDNAMES={names} ");
         }
 
-        *self.stored.lock().expect("no panic") = stored;
+        *self.stored.lock().expect("mutex poisoned") = stored;
         command.args(["-c", &(script + "exec \"$0\" \"$@\"")]).arg(program);
         command.current_dir(&self.home).env("NOTIFY_SOCKET", self.home.join("notify"));
         command

@@ -26,7 +26,7 @@ pub fn free_address() -> SocketAddr {
 /// Allocates `count` consecutive ports, for programs that derive their ports from a base port.
 pub fn free_ports(count: u16) -> Range<u16> {
     static UNUSED: Mutex<Range<u16>> = Mutex::new(0..0);
-    let mut unused = UNUSED.lock().expect("there were ports for the other tests");
+    let mut unused = UNUSED.lock().expect("port allocation failed in another test");
     loop {
         if unused.len() < count.into() {
             *unused = take_block();
@@ -48,8 +48,11 @@ pub fn lock_block_of(port: u16) -> (Flock<File>, Range<u16>) {
     let path = format!("{LOCK_DIR}/{first}");
     ensure_dir(LOCK_DIR, 0o1777);
     ensure_dir(&path, 0o755);
-    let lock = Flock::lock(File::open(path).expect("it was created"), FlockArg::LockExclusive);
-    (lock.expect("a directory can be locked"), first..first + BLOCK_SIZE)
+    let lock = Flock::lock(
+        File::open(path).expect("cannot open the lock directory"),
+        FlockArg::LockExclusive,
+    );
+    (lock.expect("cannot lock the port block"), first..first + BLOCK_SIZE)
 }
 
 fn loopback(port: u16) -> SocketAddr {
@@ -64,7 +67,7 @@ fn take_block() -> Range<u16> {
         let lock = |file| Flock::lock(file, FlockArg::LockExclusiveNonblock).map(std::mem::forget);
         File::open(path).is_ok_and(|file| lock(file).is_ok())
     });
-    let first = first.unwrap_or_else(|| panic!("no directory in {LOCK_DIR} can be locked"));
+    let first = first.unwrap_or_else(|| panic!("cannot lock any port block in {LOCK_DIR}"));
     first..first + BLOCK_SIZE
 }
 
@@ -72,7 +75,8 @@ fn take_block() -> Range<u16> {
 /// can run tests too.
 fn ensure_dir(path: &str, mode: u32) {
     if fs::create_dir(path).is_ok() {
-        fs::set_permissions(path, Permissions::from_mode(mode)).expect("it is ours");
+        fs::set_permissions(path, Permissions::from_mode(mode))
+            .expect("cannot set the permissions of the lock directory");
     }
 }
 

@@ -27,9 +27,11 @@ pub struct Process {
 impl Process {
     /// Starts `command` and appends its output to `log`.
     pub fn spawn(command: &mut Command, log: &Path) -> Process {
-        let open = || File::options().create(true).append(true).open(log).expect("a log file");
+        let open = || {
+            File::options().create(true).append(true).open(log).expect("cannot open the log file")
+        };
         let child = command.stdout(open()).stderr(open()).spawn();
-        let child = child.unwrap_or_else(|error| panic!("{command:?}: {error}"));
+        let child = child.unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
         Process { child, log: log.to_owned() }
     }
 
@@ -39,7 +41,8 @@ impl Process {
 
     /// Returns the contents of the log, including the output of earlier processes that used it.
     pub fn output(&self) -> String {
-        String::from_utf8_lossy(&std::fs::read(&self.log).expect("its log")).into_owned()
+        String::from_utf8_lossy(&std::fs::read(&self.log).expect("cannot read the log file"))
+            .into_owned()
     }
 
     /// Waits for a complete output line that contains `text`, and returns the first such line.
@@ -54,13 +57,13 @@ impl Process {
 
     /// Returns the exit status, or `None` if the process is still running.
     pub fn status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("a child can be waited for")
+        self.child.try_wait().expect("cannot wait for the child process")
     }
 
     /// Waits for the process to exit.
     #[track_caller]
     pub fn wait_exit(&mut self) -> ExitStatus {
-        wait::value("the end of a process", || self.status())
+        wait::value("the process exits", || self.status())
     }
 
     /// Sends a signal, such as `STOP` or `TERM`.
@@ -110,6 +113,6 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 
 /// Sends a signal, such as `STOP` or `TERM`, to a child.
 pub fn signal(child: &Child, name: &str) {
-    let signal: Signal = format!("SIG{name}").parse().expect("the name of a signal");
-    kill(Pid::from_raw(child.id() as i32), signal).expect("the process is there");
+    let signal: Signal = format!("SIG{name}").parse().expect("unknown signal name");
+    kill(Pid::from_raw(child.id() as i32), signal).expect("cannot signal the process");
 }

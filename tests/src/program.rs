@@ -15,14 +15,14 @@ const RUN_MAX: Duration = Duration::from_secs(240);
 /// Returns the root directory of the workspace.
 pub fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
-    root.expect("the crate of the tests stands in the workspace").to_owned()
+    root.expect("the test crate should be inside the workspace").to_owned()
 }
 
 /// Returns the Cargo profile directory of the running executable, such as `target/debug`.
 pub fn profile_dir() -> PathBuf {
-    let executable = std::env::current_exe().expect("a program knows its file");
+    let executable = std::env::current_exe().expect("cannot locate the running executable");
     let dir = executable.ancestors().skip(1).find(|dir| !dir.ends_with("deps"));
-    dir.expect("a file is in a folder").to_owned()
+    dir.expect("the executable should have a parent directory").to_owned()
 }
 
 /// Returns the path of zk-agent, which is `$ZK_AGENT_BIN` or the binary built with the tests.
@@ -49,7 +49,7 @@ fn find_artifact(variable: &str, name: &str, remedy: &str) -> PathBuf {
     let path = std::env::var_os(variable).map_or_else(|| profile_dir().join(name), PathBuf::from);
     assert!(path.exists(), "{} is missing; run {remedy}, or set {variable}", path.display());
     // The path must be absolute, because each server has its own working directory.
-    std::path::absolute(path).expect("a working directory")
+    std::path::absolute(path).expect("cannot determine the working directory")
 }
 
 /// Runs a program and returns its standard output. Panics if the program fails or times out.
@@ -59,7 +59,7 @@ pub fn run(command: &mut Command) -> String {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("a program starts");
+        .expect("cannot start the program");
     let mut stdout = child.stdout.take().unwrap();
     let mut stderr = child.stderr.take().unwrap();
     let errors = std::thread::spawn(move || {

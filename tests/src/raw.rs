@@ -28,7 +28,7 @@ pub struct Raw {
 
 impl Raw {
     pub fn open(address: SocketAddr) -> Raw {
-        Raw::try_open(address).expect("the server takes the connection")
+        Raw::try_open(address).expect("the server reset the connection")
     }
 
     /// Connects to `address`. Returns `None` if the server immediately resets the connection.
@@ -36,7 +36,7 @@ impl Raw {
         match TcpStream::connect_timeout(&address, DEADLINE) {
             Ok(stream) => Some(Raw::over(stream)),
             Err(error) if error.kind() == ErrorKind::ConnectionReset => None,
-            Err(error) => panic!("the server listens: {error}"),
+            Err(error) => panic!("cannot connect to {address}: {error}"),
         }
     }
 
@@ -68,7 +68,7 @@ impl Raw {
 
     /// Returns the body of the next frame, or `None` if the server closed or reset the connection.
     pub fn frame(&mut self) -> Option<Vec<u8>> {
-        self.frame_within(DEADLINE).expect("a frame or the end within the patience of a test")
+        self.frame_within(DEADLINE).expect("timed out waiting for a frame")
     }
 
     /// Like [`Self::frame`], but returns an error if `limit` elapses first.
@@ -81,7 +81,9 @@ impl Raw {
                     self.input.drain(..4 + length);
                     return Ok(Some(body));
                 }
-                Cut::TooLong { length } => panic!("the server sent a frame of {length} bytes"),
+                Cut::TooLong { length } => {
+                    panic!("the server sent an oversized frame of {length} bytes")
+                }
                 Cut::Wait { .. } => {}
             }
             if !self.fill(deadline)? {
@@ -96,7 +98,7 @@ impl Raw {
         if remaining.is_zero() {
             return Err(Late);
         }
-        self.stream.set_read_timeout(Some(remaining)).expect("a socket takes its options");
+        self.stream.set_read_timeout(Some(remaining)).expect("cannot set the read timeout");
         let mut chunk = [0u8; 64 << 10];
         match self.stream.read(&mut chunk) {
             Ok(0) => Ok(false),
@@ -114,7 +116,7 @@ impl Raw {
 
     /// Returns all bytes that the server sends until it closes the connection.
     pub fn rest(&mut self) -> Vec<u8> {
-        self.rest_within(DEADLINE).expect("the server closes the connection in time")
+        self.rest_within(DEADLINE).expect("the server did not close the connection in time")
     }
 
     /// Like [`Self::rest`], but returns an error if `limit` elapses first.
@@ -141,7 +143,7 @@ impl Raw {
         request.encode(&mut body);
         self.send_frame(&body);
         let reply = self.frame()?;
-        Some(ConnectResponse::decode(&mut Reader::new(&reply)).expect("a ConnectResponse"))
+        Some(ConnectResponse::decode(&mut Reader::new(&reply)).expect("invalid connect response"))
     }
 }
 
@@ -186,7 +188,7 @@ impl Reply {
     /// Splits a frame body into its header and record.
     pub fn parse(body: &[u8]) -> Reply {
         let mut reader = Reader::new(body);
-        let header = ReplyHeader::decode(&mut reader).expect("a ReplyHeader");
+        let header = ReplyHeader::decode(&mut reader).expect("invalid reply header");
         Reply { header, record: reader.rest().to_vec() }
     }
 
@@ -195,6 +197,6 @@ impl Reply {
         if self.header.xid != zk_wire::header::xid::NOTIFICATION {
             return None;
         }
-        Some(WatcherEvent::decode(&mut Reader::new(&self.record)).expect("a WatcherEvent"))
+        Some(WatcherEvent::decode(&mut Reader::new(&self.record)).expect("invalid watch event"))
     }
 }

@@ -40,7 +40,7 @@ impl Changing {
         for (sid, kind) in (1..).zip(kinds) {
             ensemble.spawn(kind, sid, "participant");
         }
-        ensemble.wait_until("serving", |ensemble| {
+        ensemble.wait_until("all servers are serving clients", |ensemble| {
             (1..=3).all(|sid| ensemble.mode(sid).is_some()) && ensemble.leader().is_some()
         });
         ensemble
@@ -64,7 +64,7 @@ impl Changing {
     /// Assigns a new client port, new peer ports, or both to a server. Its membership line uses the
     /// new ports from now on.
     pub fn move_ports(&mut self, sid: i64, client: bool, peers: bool) {
-        let member = self.members.get_mut(&sid).expect("one of nine");
+        let member = self.members.get_mut(&sid).expect("the server ID must be between 1 and 9");
         if client {
             member.client = free_address();
         }
@@ -131,7 +131,10 @@ impl Changing {
                 return false;
             }
             assert_eq!(reply.header.code, Code::OK, "{joining:?} {leaving:?}");
-            let data = Reader::new(&reply.record).buffer("data").expect("data").expect("a text");
+            let data = Reader::new(&reply.record)
+                .buffer("data")
+                .expect("cannot decode the data")
+                .expect("the configuration is null");
             text = String::from_utf8_lossy(data).into_owned();
             true
         });
@@ -183,8 +186,7 @@ impl Load {
                     Some(reply) if reply.header.code == Code::OK => acknowledged.push(path),
                     Some(_) => {}
                     None => {
-                        let candidates =
-                            shared_addresses.lock().expect("nobody panics with it").clone();
+                        let candidates = shared_addresses.lock().expect("mutex poisoned").clone();
                         let address = candidates[number % candidates.len()];
                         conn = Conn::try_open(address);
                         if conn.is_none() {
@@ -200,12 +202,12 @@ impl Load {
 
     /// Sets the servers to write to from now on.
     pub fn set_addresses(&self, addresses: Vec<SocketAddr>) {
-        *self.addresses.lock().expect("nobody panics with it") = addresses;
+        *self.addresses.lock().expect("mutex poisoned") = addresses;
     }
 
     /// Stops writing and returns the paths of all znodes whose creation was acknowledged.
     pub fn stop(self) -> Vec<String> {
         self.stop.store(true, Ordering::Relaxed);
-        self.thread.join().expect("the load does not panic")
+        self.thread.join().expect("the writer thread panicked")
     }
 }

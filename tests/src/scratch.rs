@@ -11,7 +11,10 @@ pub struct Scratch(TempDir);
 impl Scratch {
     /// Creates a directory whose name includes `label`.
     pub fn new(label: &str) -> Scratch {
-        Scratch(TempDir::with_prefix(format!("zk-tests-{label}-")).expect("a temporary directory"))
+        Scratch(
+            TempDir::with_prefix(format!("zk-tests-{label}-"))
+                .expect("cannot create a temporary directory"),
+        )
     }
 
     pub fn path(&self) -> &Path {

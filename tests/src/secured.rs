@@ -37,15 +37,17 @@ impl Files {
 
     /// Writes the client's certificate and key to separate files, and returns their paths.
     pub fn apart(&self) -> (PathBuf, PathBuf) {
-        let pem = std::fs::read_to_string(&self.client).expect("it was written by us");
-        let (certificate, key) = pem.split_at(pem.find("-----BEGIN PRIVATE").expect("a key"));
+        let pem =
+            std::fs::read_to_string(&self.client).expect("cannot read the client certificate");
+        let (certificate, key) =
+            pem.split_at(pem.find("-----BEGIN PRIVATE").expect("the PEM file has no private key"));
         (self.write("alice.crt", certificate), self.write("alice.key", key))
     }
 
     /// Writes an additional file to the directory and returns its path.
     pub fn write(&self, name: &str, text: &str) -> PathBuf {
         let path = self.home().join(name);
-        std::fs::write(&path, text).expect("a test can write its files");
+        std::fs::write(&path, text).expect("cannot write to the test directory");
         path
     }
 

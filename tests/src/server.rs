@@ -113,14 +113,18 @@ impl Options {
         let root = other.home().join("data");
         let mut pending_dirs = vec![root.clone()];
         while let Some(dir) = pending_dirs.pop() {
-            for entry in std::fs::read_dir(dir).expect("a folder") {
-                let path = entry.expect("an entry").path();
+            for entry in std::fs::read_dir(dir).expect("cannot list the directory") {
+                let path = entry.expect("cannot read a directory entry").path();
                 if path.is_dir() {
                     pending_dirs.push(path);
                     continue;
                 }
-                let name = path.strip_prefix(&root).expect("below").to_string_lossy().into_owned();
-                self.files.push((name, std::fs::read(&path).expect("a file")));
+                let name = path
+                    .strip_prefix(&root)
+                    .expect("the file should be inside the data directory")
+                    .to_string_lossy()
+                    .into_owned();
+                self.files.push((name, std::fs::read(&path).expect("cannot read the data file")));
             }
         }
         self
@@ -133,7 +137,7 @@ impl Options {
 
     fn write_config(&self, home: &Path, port: u16) {
         let data = home.join("data");
-        std::fs::create_dir_all(&data).expect("a test can make a directory");
+        std::fs::create_dir_all(&data).expect("cannot create the data directory");
         let mut text = format!(
             "tickTime=2000\ndataDir={}\nclientPort={port}\nclientPortAddress=127.0.0.1\n\
              maxClientCnxns=0\nadmin.enableServer=false\n4lw.commands.whitelist=*\n\
@@ -148,7 +152,7 @@ impl Options {
             text.push_str(line);
             text.push('\n');
         }
-        std::fs::write(home.join("zoo.cfg"), text).expect("a test can write its files");
+        std::fs::write(home.join("zoo.cfg"), text).expect("cannot write to the test directory");
     }
 
     /// Starts the server with the existing zoo.cfg in `home`.
@@ -194,9 +198,11 @@ impl Server {
         let home = Scratch::new(if options.kind.is_apache() { "apache" } else { "ours" });
         for (path, bytes) in &options.files {
             let path = home.path().join("data").join(path);
-            std::fs::create_dir_all(path.parent().expect("a file stands in a folder"))
-                .and_then(|()| std::fs::write(&path, bytes))
-                .expect("a test can write its files");
+            std::fs::create_dir_all(
+                path.parent().expect("the file should have a parent directory"),
+            )
+            .and_then(|()| std::fs::write(&path, bytes))
+            .expect("cannot write to the test directory");
         }
 
         options.write_config(home.path(), address.port());
@@ -247,7 +253,7 @@ impl Server {
     pub fn restart_with(&mut self, stored: Kept) {
         self.kill();
         self.respawn_with(stored);
-        assert_eq!(self.wait_started(), Ok(()), "the server did not start again");
+        assert_eq!(self.wait_started(), Ok(()), "the server did not restart");
     }
 
     /// Returns whether the process is still running.
@@ -308,7 +314,7 @@ impl Server {
 
     /// Waits until the server is serving clients. If it exits first, the error is its exit status.
     fn wait_started(&mut self) -> Result<(), ExitStatus> {
-        wait::value("the start of a server", || match self.process.status() {
+        wait::value("the server starts", || match self.process.status() {
             Some(status) => Some(Err(status)),
             None => four_letter::mode(self.address).map(|_| Ok(())),
         })
@@ -365,6 +371,6 @@ fn write_log4j_config(config: &Path) -> String {
 <Loggers><Root level="INFO"><AppenderRef ref="C"/></Root></Loggers></Configuration>
 "#;
     let path = config.with_file_name("log4j2.xml");
-    std::fs::write(&path, TEXT).expect("a test can write its files");
+    std::fs::write(&path, TEXT).expect("cannot write to the test directory");
     path.display().to_string()
 }

@@ -39,8 +39,9 @@ pub fn class_path(release: Release) -> String {
         Release::Apache39 => format!("{}/*", installed(peer_root().join("zk39")).display()),
         Release::Older(name) => {
             let release_dir = installed(peer_root().join("zk-older").join(name));
-            let jars =
-                std::fs::read_dir(installed(peer_root().join("zk39"))).expect("a folder").flatten();
+            let jars = std::fs::read_dir(installed(peer_root().join("zk39")))
+                .expect("cannot list the directory")
+                .flatten();
             let libraries =
                 jars.filter(|jar| !jar.file_name().to_string_lossy().starts_with("zookeeper"));
             libraries.fold(format!("{}/*", release_dir.display()), |class_path, jar| {

@@ -23,14 +23,14 @@ pub struct Tunnel {
 
 /// Returns TLS client settings that trust the CA in `trusted` and optionally present a certificate.
 pub fn settings(trusted: &Path, key_store: Option<&Path>) -> Settings {
-    let read = |path: &Path| std::fs::read(path).expect("a test has written it");
+    let read = |path: &Path| std::fs::read(path).expect("cannot read the certificate file");
     let mut settings = Settings {
-        trusted: store::trusted(&read(trusted), "").expect("a trust store").value,
+        trusted: store::trusted(&read(trusted), "").expect("invalid trust store").value,
         names: Names::Checked,
         ..Settings::default()
     };
     if let Some(key_store) = key_store {
-        let identity = store::identity(&read(key_store), "").expect("a key store").value;
+        let identity = store::identity(&read(key_store), "").expect("invalid key store").value;
         settings.chain = identity.chain;
         settings.key = Some(identity.key);
     }
@@ -40,23 +40,20 @@ pub fn settings(trusted: &Path, key_store: Option<&Path>) -> Settings {
 impl Tunnel {
     /// Starts a tunnel to `server`.
     pub fn new(server: SocketAddr, settings: &Settings) -> Tunnel {
-        let client = Client::new(settings).expect("settings that fit together");
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let address = listener.local_addr().expect("it is bound");
+        let client = Client::new(settings).expect("invalid TLS settings");
+        let listener = TcpListener::bind("127.0.0.1:0").expect("cannot bind a loopback port");
+        let address = listener.local_addr().expect("cannot get the listener's address");
         let errors = Arc::new(Mutex::new(Vec::new()));
         let shared_errors = Arc::clone(&errors);
 
         // The thread runs until the process exits, which is fine because tests create few tunnels.
         std::thread::spawn(move || {
             for plain in listener.incoming().map_while(Result::ok) {
-                let tls = client.open("localhost").expect("a name");
+                let tls = client.open("localhost").expect("invalid server name");
                 let shared_errors = Arc::clone(&shared_errors);
                 std::thread::spawn(move || {
                     if let Err(error) = relay(&plain, server, tls) {
-                        shared_errors
-                            .lock()
-                            .expect("no thread panics with it")
-                            .push(error.to_string());
+                        shared_errors.lock().expect("mutex poisoned").push(error.to_string());
                     }
                     let _ = plain.shutdown(Shutdown::Both);
                 });
@@ -72,7 +69,7 @@ impl Tunnel {
 
     /// Returns the errors of all connections that have failed so far.
     pub fn errors(&self) -> Vec<String> {
-        self.errors.lock().expect("no thread panics with it").clone()
+        self.errors.lock().expect("mutex poisoned").clone()
     }
 }
 

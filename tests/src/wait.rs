@@ -30,7 +30,7 @@ pub fn within<T>(limit: Duration, mut poll: impl FnMut() -> Option<T>) -> Option
 #[track_caller]
 pub fn value<T>(description: &str, poll: impl FnMut() -> Option<T>) -> T {
     let Some(result) = within(DEADLINE, poll) else {
-        panic!("not within {DEADLINE:?}: {description}")
+        panic!("timed out after {DEADLINE:?} waiting for: {description}")
     };
     result
 }
@@ -43,7 +43,7 @@ pub fn until(description: &str, mut condition: impl FnMut() -> bool) {
 
 /// Waits for a process to exit. If `limit` elapses first, kills the process and returns `None`.
 pub fn exit(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
-    let status = within(limit, || child.try_wait().expect("a child can be waited for"));
+    let status = within(limit, || child.try_wait().expect("cannot wait for the child process"));
     if status.is_none() {
         let _ = child.kill();
         let _ = child.wait();

@@ -42,7 +42,7 @@ pub const TABLE: &[Known] = &[
     },
     Known {
         name: "oversized frame",
-        reason: "one request that is too large should cost that request, not the session's \
+        reason: "an oversized request should fail by itself, without aborting the session's \
                  connection and everything in flight on it",
         of_apache: Some("closed"),
         ours: "CONNECTIONLOSS(-4), then open",
@@ -60,7 +60,7 @@ pub const TABLE: &[Known] = &[
     },
     Known {
         name: "createTTL without a TTL",
-        reason: "Apache's server lets flags 0 to 4 with a negative TTL pass, and fails while it \
+        reason: "ZooKeeper accepts flags 0 to 4 with a negative TTL, and then fails when it \
                  applies the transaction",
         of_apache: None,
         ours: "BADARGUMENTS(-8), then open",
@@ -68,7 +68,7 @@ pub const TABLE: &[Known] = &[
     },
     Known {
         name: "unreadable text in a quota node",
-        reason: "Apache's server throws while it applies the next write below the quota; text \
+        reason: "ZooKeeper throws when it applies the next write below the quota; text \
                  that does not parse counts as no limit and no usage",
         of_apache: None,
         ours: "OK(0), then open",
@@ -87,7 +87,7 @@ pub const TABLE: &[Known] = &[
     },
     Known {
         name: "createSession from a client",
-        reason: "the operation belongs to the server; Apache's takes it as a second session \
+        reason: "the operation is internal to the server; ZooKeeper treats it as a second session \
                  on the same connection",
         of_apache: None,
         ours: "UNIMPLEMENTED(-6), then closed",
@@ -103,7 +103,8 @@ pub const TABLE: &[Known] = &[
 /// stayed open.
 fn one_request(server: &Server, op: Op, record: &[u8]) -> String {
     let request: ConnectRequest<'_> = new_session(600_000);
-    let mut conn = Conn::with(server.address(), &request).expect("a new session is granted");
+    let mut conn =
+        Conn::with(server.address(), &request).expect("the server refused a new session");
     conn.send(op, record);
     match conn.receive_or_end() {
         None => "closed".to_owned(),
@@ -127,8 +128,10 @@ pub fn check(apache: Kind, ours: Kind) -> Vec<String> {
             let Some(expected) = expected else { continue };
             let actual = (known.probe)(&server);
             if actual != expected {
-                mismatches
-                    .push(format!("{} on {kind:?}: {expected:?} due, {actual:?} seen", known.name));
+                mismatches.push(format!(
+                    "{} on {kind:?}: expected {expected:?}, got {actual:?}",
+                    known.name
+                ));
             }
         }
     }

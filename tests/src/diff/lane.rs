@@ -78,7 +78,7 @@ impl Lane {
     }
 
     fn raw(&mut self, slot: usize) -> &mut Raw {
-        self.slots[slot].raw.as_mut().expect("a live slot")
+        self.slots[slot].raw.as_mut().expect("the slot is not connected")
     }
 
     /// Reads responses until the final ping is answered or the connection is closed.

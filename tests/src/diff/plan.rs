@@ -358,7 +358,7 @@ fn breaks_zookeeper(op: Op, record: &[u8]) -> bool {
 /// because the multi may be malformed.
 fn sub_records(record: &[u8]) -> impl Iterator<Item = (Op, &[u8])> {
     record.windows(9).enumerate().filter_map(|(offset, header)| {
-        let op = i32::from_be_bytes(header[..4].try_into().expect("four bytes"));
+        let op = i32::from_be_bytes(header[..4].try_into().expect("the slice has four bytes"));
         let op = Op(op);
         let is_write = matches!(
             op,

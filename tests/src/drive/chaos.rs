@@ -91,7 +91,8 @@ impl Chaos {
     pub fn look(&mut self, driver: &mut Driver) {
         for (_, body) in driver.sent.drain(..) {
             if body.len() == 36 || body.len() == 37 {
-                let session = Reader::new(&body[8..16]).long("session").expect("eight bytes");
+                let session =
+                    Reader::new(&body[8..16]).long("session").expect("the slice has eight bytes");
                 if session != 0 && self.sessions.len() < SESSIONS_KNOWN_MAX {
                     self.sessions.push(session);
                 }
@@ -197,7 +198,7 @@ impl Chaos {
         let batch = plan::batch(&mut self.rng, &self.seen, mode, &mut self.next_xid);
         let frames = batch.iter().map(|planned| request(planned.xid, planned.op, &planned.record));
         self.queue.extend(frames.map(|frame| Stimulus::Frame(conn, frame)));
-        self.queue.pop_front().expect("a batch holds a request")
+        self.queue.pop_front().expect("a batch is never empty")
     }
 
     fn handshake(&mut self) -> Vec<u8> {

@@ -57,7 +57,7 @@ pub struct Model {
 }
 
 fn parent_of(path: &str) -> &str {
-    &path[..path.rfind('/').expect("every path but the root's has a slash")]
+    &path[..path.rfind('/').expect("every path except the root contains a slash")]
 }
 
 fn check_version(actual: i32, expected: i32) -> Result<(), Code> {
@@ -144,7 +144,7 @@ impl Model {
                 node.stat.version += 1;
                 node.stat.mzxid = zxid;
                 node.stat.mtime_ms = time_ms;
-                Ok(Answer::Changed(self.stat(path).expect("it is there")))
+                Ok(Answer::Changed(self.stat(path).expect("the znode should exist")))
             }
             Change::Check(path, version) => {
                 let node = self.nodes.get(path).ok_or(Code::NO_NODE)?;
@@ -176,7 +176,7 @@ impl Model {
             return Err(Code::NO_CHILDREN_FOR_EPHEMERALS);
         }
 
-        let parent = self.nodes.get_mut(parent_of(&path)).expect("looked up before");
+        let parent = self.nodes.get_mut(parent_of(&path)).expect("the parent was found above");
         parent.stat.cversion += 1;
         parent.stat.pzxid = zxid;
         let stat = StatPersisted {
@@ -193,7 +193,7 @@ impl Model {
     }
 
     fn remove(&mut self, path: &str, zxid: i64) {
-        self.nodes.remove(path).expect("it is there");
+        self.nodes.remove(path).expect("the znode should exist");
         let parent = self.nodes.get_mut(parent_of(path)).expect("a znode has a parent");
         parent.stat.pzxid = zxid;
     }

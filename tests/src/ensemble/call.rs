@@ -51,14 +51,17 @@ pub fn decode(request: &Request, reply: &raw::Reply) -> Reply {
         Request::Multi(changes) if !reader.is_empty() => decode_multi(changes, reader),
         _ if reply.header.code != Code::OK => Reply::Failed(reply.header.code),
         Request::Change(change) => Reply::Changed(decode_answer(change, reader)),
-        Request::Multi(_) => panic!("a multi is answered with nothing"),
+        Request::Multi(_) => panic!("the reply to a multi is empty"),
         Request::GetData(..) | Request::Reconfig(..) => {
-            let data = reader.buffer("data").expect("data").map(<[u8]>::to_vec);
+            let data = reader.buffer("data").expect("cannot decode the data").map(<[u8]>::to_vec);
             Reply::Data(data, stat(reader))
         }
         Request::Exists(..) => Reply::Stat(stat(reader)),
         Request::Children(..) => {
-            let names = reader.strings("children").expect("children").unwrap_or_default();
+            let names = reader
+                .strings("children")
+                .expect("cannot decode the child list")
+                .unwrap_or_default();
             let names: BTreeSet<String> = names.iter().map(|name| name.to_string()).collect();
             Reply::Children(names, stat(reader))
         }
@@ -67,13 +70,13 @@ pub fn decode(request: &Request, reply: &raw::Reply) -> Reply {
 }
 
 fn stat(reader: &mut Reader<'_>) -> Stat {
-    Stat::decode(reader).expect("a stat")
+    Stat::decode(reader).expect("cannot decode the stat")
 }
 
 fn decode_answer(change: &Change, reader: &mut Reader<'_>) -> Answer {
     match change {
         Change::Create(op, ..) => {
-            let path = reader.string("path").expect("a path").into_owned();
+            let path = reader.string("path").expect("cannot decode the path").into_owned();
             Answer::Created(path, (*op != Op::CREATE).then(|| stat(reader)))
         }
         Change::SetData(..) => Answer::Changed(stat(reader)),
@@ -85,11 +88,14 @@ fn decode_multi(changes: &[Change], reader: &mut Reader<'_>) -> Reply {
     let mut answers = Vec::new();
     let mut failed = None;
     for (index, change) in changes.iter().enumerate() {
-        let op = Op(reader.int("type").expect("a header"));
-        assert!(!reader.boolean("done").expect("a header"), "a result is missing");
-        reader.int("err").expect("a header");
+        let op = Op(reader.int("type").expect("truncated multi header"));
+        assert!(
+            !reader.boolean("done").expect("truncated multi header"),
+            "the multi reply has too few results"
+        );
+        reader.int("err").expect("truncated multi header");
         if op == Op::ERROR {
-            let code = Code(reader.int("err").expect("an error"));
+            let code = Code(reader.int("err").expect("missing error code"));
             if !NOT_TRIED.contains(&code) {
                 failed = failed.or(Some((index, code)));
             }

@@ -36,12 +36,13 @@ impl Left {
     /// Reads the zk-agent and ZooKeeper logs in the data directory of a stopped server.
     pub fn of(data_dir: &Path) -> Left {
         let mut log = Log::new();
-        let files = ApacheFiles::list(&data_dir.join("version-2")).expect("a directory");
+        let files =
+            ApacheFiles::list(&data_dir.join("version-2")).expect("cannot list the directory");
         for (_, path) in &files.logs {
             read_zookeeper_log(path, &mut log);
         }
         let agent_dir = data_dir.join("zk-agent");
-        read_agent_log(&agent_dir, 0, &mut log).expect("our log is whole");
+        read_agent_log(&agent_dir, 0, &mut log).expect("cannot read the zk-agent log");
         Left { base: base(&agent_dir, &log), log, apache: !files.logs.is_empty() }
     }
 
@@ -109,7 +110,10 @@ impl Witness {
 
         for (zxid, txn) in &member.log {
             let known = self.log.entry(*zxid).or_insert_with(|| txn.clone());
-            assert!(is_same_txn(known, txn), "a log has {zxid:#x} as {txn:x?}, another {known:x?}");
+            assert!(
+                is_same_txn(known, txn),
+                "the logs disagree about {zxid:#x}: {txn:x?} and {known:x?}"
+            );
         }
     }
 
@@ -126,7 +130,7 @@ impl Witness {
         let is_uncommitted = |zxid: &i64| ends.get(&epoch(*zxid)).is_some_and(|end| zxid > end);
         for member in final_logs.iter().filter(|member| !member.apache) {
             let kept = member.log.keys().find(|zxid| is_uncommitted(zxid));
-            assert_eq!(kept, None, "a member kept what was never committed, {kept:x?}");
+            assert_eq!(kept, None, "a member kept the uncommitted transaction {kept:x?}");
         }
 
         self.log.retain(|zxid, _| !is_uncommitted(zxid));
@@ -136,17 +140,19 @@ impl Witness {
             } else {
                 epoch(*current) << 32 | 1
             };
-            assert_eq!(*current, expected, "no member has {expected:#x}");
+            assert_eq!(*current, expected, "transaction {expected:#x} is missing from all logs");
         }
         self.log
     }
 }
 
 fn read_zookeeper_log(path: &Path, log: &mut Log) {
-    let file = MappedFile::open(path).expect("a log file");
+    let file = MappedFile::open(path).expect("cannot open the log file");
     // The header may be incomplete if the server was killed just after creating the file.
-    let Ok(mut reader) = LogReader::new(&file).expect("a log can be read") else { return };
-    while let Next::Record(record) = reader.next_record().expect("a log can be read") {
+    let Ok(mut reader) = LogReader::new(&file).expect("cannot read the ZooKeeper log") else {
+        return;
+    };
+    while let Next::Record(record) = reader.next_record().expect("cannot read the ZooKeeper log") {
         log.insert(record.zxid.0, record.txn.to_vec());
     }
 }
@@ -180,7 +186,7 @@ fn epoch(zxid: i64) -> i64 {
 
 /// Returns the session ID of an encoded transaction.
 pub fn session(txn: &[u8]) -> i64 {
-    TxnHeader::decode(&mut Reader::new(txn)).expect("a txn has a header").session
+    TxnHeader::decode(&mut Reader::new(txn)).expect("invalid transaction header").session
 }
 
 /// Converts a log to the format that the consistency checker uses.
@@ -189,7 +195,7 @@ pub fn committed(log: &Log) -> Vec<Committed> {
 }
 
 fn decode_committed(bytes: &[u8]) -> Committed {
-    let txn = Txn::decode(bytes).expect("a txn");
+    let txn = Txn::decode(bytes).expect("invalid transaction");
     let header = txn.header;
     let kind = match &txn.body {
         Body::CreateSession(_) => Kind::Begin,
@@ -211,13 +217,13 @@ fn decode_committed(bytes: &[u8]) -> Committed {
 /// Returns the error code if the transaction is a failed multi.
 fn multi_error(bytes: &[u8]) -> Option<Code> {
     let mut reader = Reader::new(bytes);
-    let header = TxnHeader::decode(&mut reader).expect("a txn has a header");
+    let header = TxnHeader::decode(&mut reader).expect("invalid transaction header");
     if header.op != Op::MULTI {
         return None;
     }
-    for _ in 0..reader.int("count").expect("a multi") {
-        let op = Op(reader.int("type").expect("a part"));
-        let part = reader.buffer("data").expect("a part").unwrap_or_default();
+    for _ in 0..reader.int("count").expect("truncated multi transaction") {
+        let op = Op(reader.int("type").expect("truncated multi operation"));
+        let part = reader.buffer("data").expect("truncated multi operation").unwrap_or_default();
         // A real error record has four bytes. See `is_same_txn` for why other records may be marked
         // as errors.
         if let (Op::ERROR, Ok(code)) = (op, <[u8; 4]>::try_from(part)) {

@@ -132,7 +132,8 @@ impl Client {
         raw.send_frame(&body);
 
         let frame = raw.frame_within(RESPONSE_TIMEOUT).map_err(|_| Gone)?.ok_or(Gone)?;
-        let session = ConnectResponse::decode(&mut Reader::new(&frame)).expect("a ConnectResponse");
+        let session =
+            ConnectResponse::decode(&mut Reader::new(&frame)).expect("invalid connect response");
         let session_id = session.session_id;
         if session_id == 0 {
             if let Some(old) = old {
@@ -199,7 +200,7 @@ impl Client {
     }
 
     fn send_request(&mut self, raw: &mut Raw, request: Request) {
-        let session = self.session.as_ref().expect("who asks has a session").session_id;
+        let session = self.session.as_ref().expect("a connected client has a session").session_id;
         self.cxid += 1;
         let call = self.shared.call();
         let cxid = self.cxid;
@@ -222,9 +223,14 @@ impl Client {
             return Ok(());
         }
 
-        let (call, cxid, request) = self.pending.pop_front().expect("an answer has its request");
+        let (call, cxid, request) =
+            self.pending.pop_front().expect("received a reply without a pending request");
         let server = raw.peer();
-        assert_eq!(reply.header.xid, cxid, "{request:?} at {server:?}, then {:?}", self.pending);
+        assert_eq!(
+            reply.header.xid, cxid,
+            "wrong xid in the reply to {request:?} from {server:?}; still pending: {:?}",
+            self.pending
+        );
         let zxid = reply.header.zxid.0;
         let answer = call::decode(&request, &reply);
         self.track_reply(&request, &answer);
@@ -242,13 +248,13 @@ impl Client {
     }
 
     fn on_event(&mut self, reply: &raw::Reply) {
-        let event = reply.event().expect("it is one");
+        let event = reply.event().expect("the caller checked that this is a watch event");
         let (touch, kinds): (Touch, &[Watch]) = match event.kind {
             1 => (Touch::Created, &[Watch::Data, Watch::Exists]),
             2 => (Touch::Deleted, &[Watch::Data, Watch::Exists, Watch::Children]),
             3 => (Touch::Data, &[Watch::Data, Watch::Exists]),
             4 => (Touch::Children, &[Watch::Children]),
-            other => panic!("an event of kind {other}"),
+            other => panic!("unknown watch event type {other}"),
         };
         let mut was_watched = false;
         for kind in kinds {
@@ -263,7 +269,7 @@ impl Client {
             return;
         }
 
-        let session = self.session.as_ref().expect("events come on connections").session_id;
+        let session = self.session.as_ref().expect("a connected client has a session").session_id;
         let zxid = Some(reply.header.zxid.0).filter(|zxid| *zxid > 0);
         self.shared.record(Event::Watch { session, zxid, touch, path: event.path });
     }

@@ -42,15 +42,15 @@ fn read_tree(address: SocketAddr) -> Result<Tree, String> {
         let replies = requests.map(|(op, record)| conn.call(op, &record));
         let [data, acl, children] = &replies;
         if replies.iter().any(|reply| reply.header.code == Code::NO_NODE) {
-            return Err(format!("{path} is listed by its parent and missing"));
+            return Err(format!("{path} is listed by its parent but does not exist"));
         }
         for name in sorted_strings(&children.record) {
             unvisited.push(if path == "/" { format!("/{name}") } else { format!("{path}/{name}") });
         }
 
         let mut reader = Reader::new(&data.record);
-        let data = reader.buffer("data").expect("data").map(<[u8]>::to_vec);
-        let stat = Stat::decode(&mut reader).expect("a stat");
+        let data = reader.buffer("data").expect("cannot decode the data").map(<[u8]>::to_vec);
+        let stat = Stat::decode(&mut reader).expect("cannot decode the stat");
         tree.insert(path, (data, stat, acl.record.clone()));
     }
 
@@ -99,7 +99,7 @@ pub fn assert_equal_trees_after(
         if Instant::now() > deadline {
             let report = format!("attempt {attempt}, {zxids:?}: {}", difference(&trees));
             assert!(attempt < ATTEMPTS_MIN, "{report}");
-            println!("late: {report}");
+            println!("the servers have not converged yet: {report}");
         }
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -119,7 +119,10 @@ pub fn assert_equal(addresses: &[SocketAddr]) -> usize {
     let mut common = 0;
     for (zxid, digest) in &reported[0] {
         let others: Vec<&String> = reported.iter().filter_map(|other| other.get(zxid)).collect();
-        assert!(others.iter().all(|other| *other == digest), "digests at {zxid}: {reported:?}");
+        assert!(
+            others.iter().all(|other| *other == digest),
+            "digests differ at {zxid}: {reported:?}"
+        );
         if others.len() == reported.len() {
             common += 1;
         }
@@ -131,7 +134,7 @@ pub fn assert_equal(addresses: &[SocketAddr]) -> usize {
 fn difference(trees: &[Result<Tree, String>]) -> String {
     let Ok(trees) = trees.iter().map(Result::as_ref).collect::<Result<Vec<&Tree>, _>>() else {
         let znodes: Vec<_> = trees.iter().map(|tree| tree.as_ref().map(Tree::len)).collect();
-        return format!("not all servers show a tree: {znodes:?}");
+        return format!("cannot read the tree of every server: {znodes:?}");
     };
     let mut lines = Vec::new();
     let paths: std::collections::BTreeSet<&String> =

@@ -67,7 +67,7 @@ impl Load {
     /// Asserts that no client thread has exited early, which would mean that it panicked.
     fn assert_clients_running(&self) {
         let ended = self.threads.iter().any(JoinHandle::is_finished);
-        assert!(!ended, "a client was told what no server may say");
+        assert!(!ended, "a client panicked after receiving an invalid reply");
     }
 
     /// Tells the clients to disconnect and waits until they have. Their sessions remain open.
@@ -92,13 +92,13 @@ impl Load {
     pub fn settle(&self, servers: &[SocketAddr]) {
         for _ in 0..5 {
             self.resume();
-            assert!(self.progresses(300, || {}), "no progress at the end");
+            assert!(self.progresses(300, || {}), "the clients made no progress in the final phase");
             self.pause();
             if compare::assert_equal(servers) > 0 {
                 return;
             }
         }
-        panic!("no zxid at which all servers told their digest");
+        panic!("there is no zxid for which all servers reported a digest");
     }
 
     /// Stops the clients and returns the recorded events.
@@ -108,7 +108,7 @@ impl Load {
     pub fn finish(mut self) -> Vec<Entry> {
         self.shared.stop();
         for thread in self.threads.drain(..) {
-            thread.join().expect("a client was told what no server may say");
+            thread.join().expect("a client panicked after receiving an invalid reply");
         }
         self.shared.take_entries()
     }
@@ -150,7 +150,7 @@ pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
                 println!("{searched:?}");
                 assert!(
                     searched.undecided <= searched.znodes,
-                    "the search gave up on most znodes, so that nothing is known of them"
+                    "the linearizability search was inconclusive for most znodes"
                 );
             }
             summary

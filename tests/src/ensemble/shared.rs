@@ -90,7 +90,7 @@ impl Shared {
 
     /// Returns the entries recorded since the last call.
     pub fn take_entries(&self) -> Vec<Entry> {
-        std::mem::take(&mut *self.entries.lock().expect("no client panics while it writes down"))
+        std::mem::take(&mut *self.entries.lock().expect("mutex poisoned"))
     }
 
     /// Returns the number of acknowledged writes.
@@ -128,8 +128,10 @@ impl Shared {
             _ => {}
         }
 
-        let mut entries = self.entries.lock().expect("no client panics while it writes down");
-        let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
+        let mut entries = self.entries.lock().expect("mutex poisoned");
+        let wall = SystemTime::now()
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .expect("the clock should be later than 1970");
         let newest_ms = entries.last().map_or(0, |entry| entry.at_ms);
         let at_ms = newest_ms.max(wall.as_millis() as i64);
         entries.push(Entry { at_ms, event });

@@ -43,8 +43,8 @@ pub fn session_stream(bytes: &[u8]) {
     driver.settle();
 
     let loaded = load(&driver.config, None, &driver.log);
-    let loaded = loaded.expect("what was made durable can be loaded");
-    assert_eq!(loaded.mismatches, None, "the digests in the log are those of the tree");
+    let loaded = loaded.expect("cannot load the durable data");
+    assert_eq!(loaded.mismatches, None, "the digests in the log do not match the tree");
     assert_eq!(loaded.tree.last_zxid(), driver.replica.tree().last_zxid());
 }
 

@@ -71,7 +71,7 @@ pub fn log_scan(input: &[u8]) {
         assert_eq!(
             (zxid, bytes),
             (Zxid(txns_read), txn(txns_read).as_slice()),
-            "this was not written"
+            "read data that was never written"
         );
         Ok(())
     });
@@ -80,7 +80,7 @@ pub fn log_scan(input: &[u8]) {
         // Several patches could also destroy those later records, so this check is limited to a
         // single patch.
         Ok(_) if input.len() < 6 => {
-            assert!(txns_read >= TXNS - 4, "durable txns are gone without a word");
+            assert!(txns_read >= TXNS - 4, "durable transactions were silently dropped");
         }
         Ok(_) => {}
         Err(_) => assert!(damaged),
@@ -96,13 +96,14 @@ fn snapshot() -> &'static Vec<u8> {
     static BYTES: OnceLock<Vec<u8>> = OnceLock::new();
     BYTES.get_or_init(|| {
         let home = Scratch::new("snapshot");
-        let mut file = SnapshotFile::create(home.path(), Zxid(77), 5).expect("a file");
+        let mut file =
+            SnapshotFile::create(home.path(), Zxid(77), 5).expect("cannot create the file");
         for piece in pieces() {
-            file.piece(&piece).expect("a piece");
+            file.piece(&piece).expect("cannot write the snapshot piece");
         }
-        file.finish().expect("a snapshot");
+        file.finish().expect("cannot finish the snapshot");
         let path: PathBuf = layout::snapshot_path(home.path(), Zxid(77));
-        std::fs::read(path).expect("the snapshot")
+        std::fs::read(path).expect("cannot read the snapshot")
     })
 }
 
@@ -118,13 +119,17 @@ pub fn snapshot_load(input: &[u8]) {
     let is_complete = loop {
         match reader.next_piece() {
             Ok(Some(piece)) => {
-                assert_eq!(Some(piece), expected.next().as_deref(), "this was not written");
+                assert_eq!(
+                    Some(piece),
+                    expected.next().as_deref(),
+                    "read data that was never written"
+                );
             }
             Ok(None) => break true,
             Err(_) => break false,
         }
     };
-    assert_eq!(is_complete, !damaged, "damage is noticed, and nothing else");
+    assert_eq!(is_complete, !damaged, "the snapshot must be rejected if and only if it is damaged");
 }
 
 /// Checks that reading a corrupted ZooKeeper log yields a prefix of its transactions. The format
@@ -144,10 +149,13 @@ pub fn apache_log(input: &[u8]) {
     };
     let mut txns_read = 0;
     loop {
-        match reader.next_record().expect("bytes in memory can be read") {
+        match reader.next_record().expect("reading from memory cannot fail") {
             Next::Record(record) => {
                 txns_read += 1;
-                assert!(txns_read > TXNS || record.txn == txn(txns_read), "this was not written");
+                assert!(
+                    txns_read > TXNS || record.txn == txn(txns_read),
+                    "read data that was never written"
+                );
             }
             Next::End => break,
             Next::Bad(_) => {
@@ -169,7 +177,7 @@ struct Notes {
 
 impl Replay for Notes {
     fn pieces(&mut self, _: &mut Batch) -> Result<(), String> {
-        Err("a native piece in an Apache snapshot".to_owned())
+        Err("unexpected zk-agent data in a ZooKeeper snapshot".to_owned())
     }
 
     fn znode(
@@ -193,7 +201,7 @@ impl Replay for Notes {
     }
 
     fn txn(&mut self, _: Zxid, _: &[u8]) -> Result<(), String> {
-        Err("a txn in a snapshot".to_owned())
+        Err("unexpected transaction in a snapshot".to_owned())
     }
 }
 
@@ -206,13 +214,14 @@ fn znodes() -> Vec<(String, Option<Vec<u8>>)> {
 /// original znodes.
 pub fn apache_snapshot(input: &[u8]) {
     let sessions = [(5i64, 4000i32), (6, 9000)];
-    let mut writer = ApacheSnapshotWriter::new(Vec::new(), sessions.into_iter()).expect("memory");
-    writer.acls([].into_iter()).expect("memory");
+    let mut writer = ApacheSnapshotWriter::new(Vec::new(), sessions.into_iter())
+        .expect("writing to memory cannot fail");
+    writer.acls([].into_iter()).expect("writing to memory cannot fail");
     for (path, data) in znodes() {
         let stat = StatPersisted::default();
-        writer.znode(&path, data.as_deref(), -1, &stat).expect("memory");
+        writer.znode(&path, data.as_deref(), -1, &stat).expect("writing to memory cannot fail");
     }
-    let mut bytes = writer.finish(Zxid(9), Some(1234)).expect("memory");
+    let mut bytes = writer.finish(Zxid(9), Some(1234)).expect("writing to memory cannot fail");
 
     let damaged = damage(&mut bytes, input);
     let mut recorder = Notes::default();

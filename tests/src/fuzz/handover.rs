@@ -32,7 +32,7 @@ fn server_with_watches() -> Driver {
 /// Starts a new replica and makes it adopt `state`.
 fn adopt(state: &State, config: Config, effects: &mut Effects) -> Replica {
     let driver = server_with_watches();
-    let loaded = load(&driver.config, None, &driver.log).expect("the log is whole");
+    let loaded = load(&driver.config, None, &driver.log).expect("cannot load the log");
     let mut replica = Replica::new(config, loaded, driver.now);
     let conns =
         Vec::from_iter((0..).map(ConnId).zip(state.conns.iter().map(|conn| &conn.core[..])));
@@ -72,7 +72,9 @@ pub fn corpus() -> Vec<Vec<u8>> {
 
     let keep = |conn| {
         let mut core = Vec::new();
-        let due_ms = replica.hand_over_conn(now, ConnId(conn), &mut core).expect("it is held");
+        let due_ms = replica
+            .hand_over_conn(now, ConnId(conn), &mut core)
+            .expect("the connection should be held");
         KeptConn {
             due_ms,
             peer: ([127, 0, 0, 1], 1).into(),
@@ -83,9 +85,9 @@ pub fn corpus() -> Vec<Vec<u8>> {
             core,
         }
     };
-    let head = replica.hand_over(now.mono_ms).expect("nothing is pending");
+    let head = replica.hand_over(now.mono_ms).expect("no write should be pending");
     let state = State { head, conns: (0..2).map(keep).collect(), ..State::default() };
-    assert_eq!(adopted_watch_count(&state), 2, "the unchanged input is adopted");
+    assert_eq!(adopted_watch_count(&state), 2, "the seed input should restore both watches");
     vec![state.encode()]
 }
 

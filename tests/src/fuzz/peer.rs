@@ -65,7 +65,7 @@ impl Server {
             session_timeout_max_ms: 20_000,
             ensemble: Some(EnsembleConfig {
                 me: number as i64,
-                members: Members::parse(&lines.join("\n")).expect("the lines are right"),
+                members: Members::parse(&lines.join("\n")).expect("invalid membership"),
                 proposed: None,
                 init_ticks: 10,
                 sync_ticks: 5,
@@ -81,7 +81,7 @@ impl Server {
 
         let now = Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000 };
         let disk = Disk::new(1);
-        let recovered = disk.load(&config).expect("an empty disk can be loaded");
+        let recovered = disk.load(&config).expect("cannot load an empty disk");
         let replica = Replica::new(config.clone(), recovered, now);
         let mut server = Server {
             config,
@@ -116,7 +116,7 @@ impl Server {
                 None => return,
             }
         }
-        panic!("the disk is never done");
+        panic!("the replica keeps requesting disk operations");
     }
 
     fn step(&mut self, event: Event<'_>) {
@@ -175,8 +175,8 @@ pub fn peer_stream(input: &[u8]) {
     for _ in 0..30 {
         server.tick(1_000);
     }
-    assert!(!server.serving, "nobody is there, and it serves");
-    server.disk.load(&server.config).expect("what was made durable can be loaded");
+    assert!(!server.serving, "the server is still serving without a quorum");
+    server.disk.load(&server.config).expect("cannot load the durable data");
 }
 
 /// Replays the encoded events, skipping any that are impossible in the current state. Returns the
@@ -275,7 +275,7 @@ impl World {
             list.push(peer);
             list.len() - 1
         });
-        base + u8::try_from(index).expect("a short life")
+        base + u8::try_from(index).expect("too many connections in the recording")
     }
 
     fn deliver(&mut self, to: usize, kind: u8, peer: PeerId, bytes: &[u8]) {
@@ -326,7 +326,7 @@ impl World {
             Out::Send(peer, bytes) => {
                 let Some((to, other)) = self.links.get(&(from, peer)).copied() else { return };
                 self.queue.push_back((to, BYTES, other, bytes));
-                let server = self.servers[from].as_mut().expect("it has sent");
+                let server = self.servers[from].as_mut().expect("the sender should be running");
                 if peer.0 >= PeerId::ACCEPTED {
                     server.handle(Event::PeerDrained { peer });
                 }
@@ -415,7 +415,10 @@ fn record_scenario(me: usize) -> Vec<u8> {
     }
     network.advance(2_000);
     network.client(1, &frames()[..2]);
-    assert!(network.servers[2].as_ref().is_some_and(|server| server.serving), "two make a quorum");
+    assert!(
+        network.servers[2].as_ref().is_some_and(|server| server.serving),
+        "two servers should form a quorum"
+    );
     network.input
 }
 
@@ -435,8 +438,11 @@ mod tests {
         for input in corpus() {
             let mut server = Server::new(1 + usize::from(input[0]));
             replay(&mut server, &input[1..]);
-            assert!(server.serving, "server {} serves", input[0] + 1);
-            assert!(server.disk.durable_log().len() >= 7, "clients have written");
+            assert!(server.serving, "server {} is not serving clients", input[0] + 1);
+            assert!(
+                server.disk.durable_log().len() >= 7,
+                "the clients' writes are missing from the log"
+            );
         }
     }
 }

@@ -40,7 +40,10 @@ pub fn certificate(bytes: &[u8]) {
     if let Ok(list) = List::read(bytes) {
         trust.revoke(list);
     }
-    assert!(trust.check(bytes, &[bytes.into()], Role::Client, 0).is_err(), "nothing is trusted");
+    assert!(
+        trust.check(bytes, &[bytes.into()], Role::Client, 0).is_err(),
+        "an empty trust store accepted a certificate"
+    );
 }
 
 /// A fake socket that returns at most `chunk_size` bytes per read and discards all writes.
@@ -74,7 +77,7 @@ impl Write for Wire<'_> {
 
 static ENDPOINTS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
     let bytes = include_bytes!("../../fuzz/corpus/key_store/openssl.pem");
-    let identity = store::identity(bytes, "").expect("a good store").value;
+    let identity = store::identity(bytes, "").expect("invalid key store").value;
     let settings = Settings {
         trusted: identity.chain.clone(),
         chain: identity.chain,
@@ -83,7 +86,10 @@ static ENDPOINTS: LazyLock<(tls::Server, tls::Client)> = LazyLock::new(|| {
         names: Names::Unchecked,
         ..Settings::default()
     };
-    (tls::Server::new(&settings).expect("settings"), tls::Client::new(&settings).expect("settings"))
+    (
+        tls::Server::new(&settings).expect("invalid TLS settings"),
+        tls::Client::new(&settings).expect("invalid TLS settings"),
+    )
 });
 
 /// Feeds the input to a TLS server and a TLS client. The handshake must never succeed, and the
@@ -95,18 +101,18 @@ pub fn tls_stream(bytes: &[u8]) {
     };
     let (server, client) = &*ENDPOINTS;
     let server_result = outcome(server.open(), usize::MAX);
-    assert_ne!(server_result, Ok(true), "a recorded handshake is of no use");
+    assert_ne!(server_result, Ok(true), "a replayed handshake must not succeed");
     assert_eq!(outcome(server.open(), 7), server_result);
 
-    let open = || client.open("localhost").expect("a name");
+    let open = || client.open("localhost").expect("invalid server name");
     let client_result = outcome(open(), usize::MAX);
-    assert_ne!(client_result, Ok(true), "a recorded handshake is of no use");
+    assert_ne!(client_result, Ok(true), "a replayed handshake must not succeed");
     assert_eq!(outcome(open(), 7), client_result);
 }
 
 fn users() -> Users {
     let mut users = Users::default();
-    users.add_lines(&format!("{USER}:{PASSWORD}\n")).expect("a line");
+    users.add_lines(&format!("{USER}:{PASSWORD}\n")).expect("invalid user entry");
     users
 }
 
@@ -126,7 +132,7 @@ pub fn sasl_digest(token: &[u8]) {
         match server.step(&users(), token) {
             Step::Done { id, .. } => assert_eq!(id, USER),
             Step::Refused(reason) => check_reason(&reason, token),
-            Step::Continue(_) => panic!("there is one response"),
+            Step::Continue(_) => panic!("the server asked for a second response"),
         }
         assert!(matches!(server.step(&users(), token), Step::Refused(_)));
     }
@@ -142,7 +148,7 @@ pub fn sasl_digest(token: &[u8]) {
                 );
             }
             ClientStep::Refused(reason) => check_reason(&reason, token),
-            ClientStep::Done => panic!("the server has proved nothing"),
+            ClientStep::Done => panic!("the client accepted an unauthenticated server"),
         }
         if let ClientStep::Refused(reason) = client.step(token) {
             check_reason(&reason, token);
@@ -164,11 +170,11 @@ pub fn jaas(bytes: &[u8]) {
         Err(error) => {
             let lines = text.split('\n').count();
             assert!((1..=lines).contains(&error.line) && error.column > 0, "{error}");
-            assert!(!error.to_string().contains('\n'), "a refusal is one line");
+            assert!(!error.to_string().contains('\n'), "the error message must be a single line");
         }
     }
     if let Err(reason) = Users::default().add_lines(&text) {
-        assert!(!reason.contains('\n'), "a refusal is one line");
+        assert!(!reason.contains('\n'), "the error message must be a single line");
     }
 }
 

@@ -50,7 +50,7 @@ fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
     let mut delivered = 0;
     loop {
         let (item, consumed) = framing.next(&buffer, MAX);
-        assert!(consumed <= buffer.len(), "more taken than there is");
+        assert!(consumed <= buffer.len(), "framing consumed more bytes than were available");
         match item {
             Item::Frame(body) => out.push(body.to_vec()),
             Item::Oversized(head, _) => out.push(head[..8].to_vec()),
@@ -83,14 +83,15 @@ fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
 /// Checks that a peer cannot authenticate without the password, whatever bytes it sends.
 pub fn peer_sasl(bytes: &[u8]) {
     let mut users = Users::default();
-    users.add_lines("zk:quorumsecret").expect("a user");
+    users.add_lines("zk:quorumsecret").expect("invalid user entry");
     let own = Own::DigestMd5("zk".to_owned(), "quorumsecret".to_owned());
     let logins = Logins { own, others: Others::DigestMd5(Arc::new(users)) };
     for port in [Port::Election, Port::Quorum] {
         let Ok(Some(length)) = exchange::opening_length(bytes, port) else { continue };
 
         let mut input = bytes[length..].to_vec();
-        let mut party = Party::accepting(&logins).expect("the system has random numbers");
+        let mut party =
+            Party::accepting(&logins).expect("the system's random number generator failed");
         while let Ok(Some(packet)) = Packet::take(&mut input) {
             match party.take(&packet, &Hosts::default()) {
                 Action::Sends(_) => {}
@@ -98,7 +99,7 @@ pub fn peer_sasl(bytes: &[u8]) {
                     assert_eq!(last, exchange::refusal());
                     break;
                 }
-                Action::Agrees(_) => panic!("nobody knows the challenge before it is sent"),
+                Action::Agrees(_) => panic!("the peer authenticated without the password"),
             }
         }
     }
@@ -113,10 +114,10 @@ pub fn zoo_cfg(bytes: &[u8]) {
 
     let home = Scratch::new("cfg");
     let file = home.path().join("zoo.cfg");
-    std::fs::write(&file, bytes).expect("a file");
+    std::fs::write(&file, bytes).expect("cannot create the file");
     let source = Source { file: Some(file), ..Source::default() };
     if let Err(refusal) = load(&source) {
-        assert!(!refusal.to_string().contains('\n'), "a refusal is one line");
+        assert!(!refusal.to_string().contains('\n'), "the error message must be a single line");
     }
 }
 

@@ -20,7 +20,7 @@ pub fn frame_cut(bytes: &[u8]) {
         for available in 0..(bytes.len() - offset).min(64) {
             match frame::cut(&bytes[offset..offset + available], MAX) {
                 Cut::Wait { missing } => assert!(missing > 0),
-                early => assert_eq!(early, cut, "a longer look changes what was seen"),
+                early => assert_eq!(early, cut, "the result changed when more bytes arrived"),
             }
         }
         match cut {
@@ -92,7 +92,7 @@ pub fn multi(bytes: &[u8]) {
     let mut count = 0;
     while let Ok(Some(_)) = subs.read_next() {
         count += 1;
-        assert!(count <= bytes.len() / 9, "each operation takes nine bytes at least");
+        assert!(count <= bytes.len() / 9, "each operation must consume at least nine bytes");
     }
     let _ = zkclient::multi::outcomes(bytes);
 }
@@ -108,9 +108,9 @@ pub fn acl_list(bytes: &[u8]) {
     let decoded = list.decode();
     let mut out = Vec::new();
     Acl::encode_list(&decoded, &mut out);
-    let reparsed = Acl::decode_list(&mut Reader::new(&out)).expect("what was written");
+    let reparsed = Acl::decode_list(&mut Reader::new(&out)).expect("cannot decode the encoded ACL");
     // The first decoding has already replaced invalid UTF-8 with U+FFFD, so the text is stable.
-    assert_eq!(reparsed.expect("not null"), decoded);
+    assert_eq!(reparsed.expect("the encoded ACL is null"), decoded);
 }
 
 /// Checks path validation against an independent implementation of the rules.
@@ -131,7 +131,7 @@ pub fn path(bytes: &[u8]) {
         });
     assert_eq!(paths::check(&text).is_ok(), is_valid, "{text:?}");
     if is_valid && text != "/" {
-        let parent = paths::parent(&text).expect("a good path has a parent");
+        let parent = paths::parent(&text).expect("every valid path except the root has a parent");
         assert_eq!(format!("{parent}/{}", paths::name(&text)), text);
     }
 }
@@ -140,11 +140,7 @@ pub fn path(bytes: &[u8]) {
 /// the result does not depend on how the input is split.
 pub fn reply(bytes: &[u8]) {
     let expected = feed_session(bytes, bytes.len().max(1));
-    assert_eq!(
-        expected,
-        feed_session(bytes, 3),
-        "cut otherwise, the same bytes mean something else"
-    );
+    assert_eq!(expected, feed_session(bytes, 3), "the result depends on how the input is split");
 }
 
 /// Feeds `bytes` to a session with three pending requests. Returns the resulting state and the
@@ -156,7 +152,9 @@ fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
     for (done, op) in [Op::EXISTS, Op::MULTI, Op::GET_DATA].into_iter().enumerate() {
         let watch = Some(Box::new((WatchWish::DataOrExist, "/a".to_owned(), done as u32)));
         let extra = Extra { watch, ..Extra::default() };
-        session.submit(0, op, |_| (), extra, done as u32).expect("an empty queue takes it");
+        session
+            .submit(0, op, |_| (), extra, done as u32)
+            .expect("the request queue should have space");
     }
     session.on_connected(0);
 
@@ -173,7 +171,7 @@ fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
         for outcome in outcomes.drain(..) {
             match outcome {
                 Outcome::Reply { done, body, .. } => {
-                    assert!(body.end <= tail.len(), "a record outside the bytes");
+                    assert!(body.end <= tail.len(), "the reply body extends beyond the input");
                     completed.push(done);
                 }
                 Outcome::Failed { done, .. } => completed.push(done),
@@ -193,7 +191,7 @@ fn feed_session(bytes: &[u8], chunk_size: usize) -> (State, Vec<u32>) {
     });
     let mut all: Vec<u32> = completed.iter().copied().chain(failed).collect();
     all.sort_unstable();
-    assert_eq!(all, [0, 1, 2], "each completion leaves once");
+    assert_eq!(all, [0, 1, 2], "each request must complete exactly once");
     (state, completed)
 }
 
