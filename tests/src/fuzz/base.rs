@@ -96,7 +96,8 @@ fn replies() -> Vec<u8> {
     bytes
 }
 
-const ZOO_CFG: &str = "# sample\ntickTime=2000\ninitLimit=10\nsyncLimit : 5\ndataDir = /var/lib/zk\n\
+const ZOO_CFG: &str = "# sample\ntickTime=2000\ninitLimit=10\nsyncLimit : 5\n\
+    dataDir = /var/lib/zk\n\
     clientPort=2181\nclientPortAddress=::1\nmaxClientCnxns=60\n\
     4lw.commands.whitelist=srvr, ruok,\\\n  stat\nminSessionTimeout=4000\nskipACL=no\n\
     DigestAuthenticationProvider.digestAlg=SHA-256\nsnapCount=100000\nserver.1=h:2888:3888;2181\n\
