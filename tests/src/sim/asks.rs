@@ -1,5 +1,5 @@
-//! Random requests of simulated clients, and the translation of requests and replies between the
-//! wire format and the records of a history.
+//! Generates random client requests, and converts requests and replies between the wire format and
+//! the recorded history.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::rng::Rng;
 /// Znodes that all clients use.
 const PATHS: [&str; 6] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/c"];
 
-/// A random request. `call` makes its data unique.
+/// Returns a random request. The call number makes its data unique.
 pub fn request(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Request {
     match rng.below(24) {
         0..=8 => Request::Change(change(rng, call, seen)),
@@ -35,7 +35,7 @@ pub fn request(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Request {
     }
 }
 
-/// Creates a znode that holds the number of this call.
+/// Returns a request that creates a znode containing the call number.
 pub fn append(call: u64) -> Request {
     Request::Change(Change::Create(
         Op::CREATE,
@@ -46,7 +46,7 @@ pub fn append(call: u64) -> Request {
     ))
 }
 
-/// A random read, or a sync.
+/// Returns a random read or sync request.
 pub fn read(rng: &mut Rng, seen: &[(String, i32)]) -> Request {
     let watch = rng.one_in(2);
     match rng.below(13) {
@@ -112,7 +112,7 @@ fn encode_change(change: &Change, out: &mut Vec<u8>) {
     }
 }
 
-/// The body of a request's frame.
+/// Encodes a request without the frame's length prefix.
 pub fn encode(xid: i32, request: &Request, out: &mut Vec<u8>) {
     let mut header = |op| RequestHeader { xid, op }.encode(out);
     match request {
@@ -213,7 +213,7 @@ pub fn decode(request: &Request, header: &ReplyHeader, reader: &mut Reader<'_>) 
     })
 }
 
-/// The body of an addWatch.
+/// Encodes an `addWatch` request without the frame's length prefix.
 pub fn encode_add_watch(xid: i32, path: &str, recursive: bool, out: &mut Vec<u8>) {
     RequestHeader { xid, op: Op::ADD_WATCH }.encode(out);
     out.put_string(path);

@@ -1,7 +1,7 @@
-//! Compares the replies that clients received with the committed txns.
+//! Compares the replies that clients received with the committed transactions.
 //!
-//! The history of a run consists of the clients' records and the served txns, with the bytes from
-//! the logs. `history::check` does the rest.
+//! This module builds a run's history from the clients' records and the served transactions.
+//! `history::check` then verifies that history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,11 +20,11 @@ use crate::history::{
 
 /// One run in N is also checked by the linearizability search, which trusts no zxid.
 const SEARCHED_ONE_IN: u64 = 8;
-/// Steps of the search for each znode.
+/// The step limit of the linearizability search, per znode.
 const SEARCH_STEPS_MAX: usize = 20_000;
 
-/// Removes the close requests of local sessions: they have no txn, and the leader, which does not know
-/// such a session, reports it as expired although its server still has it.
+/// Removes the close requests of local sessions, which have no transaction. Also normalizes error
+/// codes, because the leader does not know a local session and reports it as expired.
 fn leave_out_local(history: &mut History) {
     let begins = history.txns.iter().filter(|txn| matches!(txn.kind, Kind::Begin));
     let shared: BTreeSet<i64> = begins.map(|txn| txn.session).collect();
@@ -52,11 +52,14 @@ fn leave_out_local(history: &mut History) {
     }
 }
 
-/// Gives each call its number as its xid, and each txn that of its call: clients may repeat xids. A txn
-/// belongs to the newest call with its session and xid at the time when it was made, because a session is
-/// let in only after the writes of its earlier connections. What those send later is refused unanswered.
-/// `never_executed` are the calls on connections that were closed while they waited for that. A
-/// call that waited counts from the end of its wait, because a rollover delays the proposals of older ones.
+/// Replaces the xids of calls and transactions with call numbers, because clients may reuse xids.
+///
+/// A transaction belongs to the latest earlier call with the same session and xid. This is
+/// unambiguous because a session resumes only after the writes from its previous connections have
+/// finished. Later writes on those connections are rejected without a reply.
+///
+/// `never_executed` contains the calls whose connection closed while waiting to resume. A call that
+/// had to wait is dated at the end of the wait, because an epoch rollover delays older proposals.
 fn number_by_calls(
     history: &mut History,
     never_executed: &BTreeSet<u64>,
@@ -92,7 +95,7 @@ fn number_by_calls(
 }
 
 impl World {
-    /// The committed txns, in the checker's format.
+    /// Returns the committed transactions in the history checker's format.
     fn committed(&self) -> Vec<Committed> {
         let proposed = &self.monitor.proposed;
         let txns = self.monitor.chain.iter().map(|zxid| {
@@ -127,14 +130,14 @@ impl World {
                 _ => Kind::Write,
             };
             let (session, cxid) = (header.session, header.cxid);
-            // The simulation's clock, because the servers' own clocks jump.
+            // Use the simulation's clock, because the servers' clocks can jump.
             Committed { zxid: zxid.0, session, cxid, time_ms: known.at_ms, kind }
         });
         txns.collect()
     }
 
-    /// The newest txn at or below a zxid: an idle leader's answers carry the beginning of its epoch,
-    /// which others never see.
+    /// Returns the zxid of the newest transaction at or below `zxid`. Replies from an idle leader
+    /// carry the first zxid of its epoch, which other servers never see.
     fn settled(&self, zxid: i64) -> i64 {
         if zxid <= 0 || Zxid(zxid).counter() != 0 {
             return zxid;
@@ -143,8 +146,9 @@ impl World {
         below.checked_sub(1).map_or(0, |at| self.monitor.chain[at].0)
     }
 
-    /// After a start, a read-only server shows its whole log, as Apache's servers do, and the tail may
-    /// never have been committed. Sessions that saw such a tail cannot be checked.
+    /// Removes sessions that saw uncommitted transactions, since they cannot be checked. As in
+    /// ZooKeeper, a restarted read-only server exposes its entire log, including an uncommitted
+    /// tail.
     fn leave_out_phantoms(&self, history: &mut History) {
         let mut sessions = BTreeMap::new();
         let mut phantoms: BTreeSet<i64> = BTreeSet::new();
@@ -173,7 +177,7 @@ impl World {
         });
     }
 
-    /// The history of the run.
+    /// Builds the client history of the run.
     pub fn history(&self) -> History {
         let mut entries = self.record.entries.clone();
         for entry in &mut entries {
@@ -193,13 +197,13 @@ impl World {
         history
     }
 
-    /// 26: the replies that clients received match the committed txns.
+    /// Invariant 26: the replies that clients received match the committed transactions.
     pub(super) fn i26_client_promises(&mut self) -> Held<Summary> {
         let history = self.history();
         let sweeps = history.txns.iter().filter(|txn| matches!(txn.kind, Kind::Swept(_)));
         self.counts.count_more("ephemerals go before their session", sweeps.count() as u64);
-        // Learners report session activity to the leader with the next ping: only a single server
-        // knows of it at once.
+        // Learners report session activity only with their next ping, so exact expiry times can be
+        // checked only with a single server.
         let calm = self.plan.fault_every_ms == 0 && self.servers.len() == 1;
         let promises = Promises {
             linearizable_sync: true,
@@ -208,7 +212,7 @@ impl World {
         };
         let found = check(&history, &promises);
         let mut summary = found.map_err(|anomalies| {
-            // One of each kind: the cause is often not the first.
+            // Report one anomaly per rule, because the first anomaly is often not the root cause.
             let mut told = Vec::new();
             for anomaly in &anomalies {
                 if told.iter().all(|(rule, _)| *rule != anomaly.rule) {

@@ -1,7 +1,7 @@
-//! Certificates of simulated servers, in the runs that have TLS between servers.
+//! Simulates server certificates in runs that use quorum TLS.
 //!
-//! Each server shows a certificate for its own host. For a while one of them shows that of another member,
-//! or of a client: a server that has seen the wrong certificate must send it nothing.
+//! Each server normally presents a certificate for its own host. A fault makes it temporarily
+//! present another member's or a client's certificate. Its peers must then send it nothing.
 
 use zk_core::Event;
 
@@ -11,11 +11,11 @@ use super::invariants::broken;
 use super::net::End;
 use super::plan::Fault;
 
-/// How long a server shows a wrong certificate at most, in ms.
+/// The longest time for which a server presents a wrong certificate.
 const WRONG_MS_MAX: usize = 10_000;
 
 impl World {
-    /// A server starts again with a wrong certificate: one of another member, or a client's.
+    /// Restarts a server with another member's or a client's certificate.
     pub(super) fn give_wrong_certificate(&mut self, server: usize) {
         let others = self.servers.len();
         if !self.plan.certified || self.servers[server].replica.is_none() || others < 2 {
@@ -30,7 +30,8 @@ impl World {
         self.down(server, Loss::Process, 200);
     }
 
-    /// Hands a server the certificate of the other end, before it is given the connection.
+    /// Passes the peer's certificate to a server. Must be called before the connection is
+    /// announced.
     pub(super) fn show_certificate(&mut self, to: End, from: usize) {
         if !self.plan.certified {
             return;
@@ -48,8 +49,8 @@ impl World {
         );
     }
 
-    /// 31: a server that has been shown a certificate for another host sends nothing over that connection.
-    /// A probe claims no id, so the certificate of any server is enough for it.
+    /// Invariant 31: a server sends nothing to a peer that presented a certificate for the wrong
+    /// host. A probe does not claim a server ID, so it may use any server's certificate.
     pub(super) fn i31_strangers_hear_nothing(&mut self, from: End, to: End, bytes: &[u8]) {
         if self.plan.certified && bytes.starts_with(&i64::MAX.to_be_bytes()) {
             self.probed_ends.insert(to);
@@ -64,7 +65,7 @@ impl World {
     }
 }
 
-/// The host of a server in the configuration.
+/// Returns the configured host name of a server.
 fn host(server: usize) -> String {
     format!("host{}", server + 1)
 }

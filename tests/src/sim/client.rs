@@ -1,5 +1,5 @@
-//! A simulated client: a session that outlives connections, requests in a pipeline, watches that it
-//! sets again after it moved, and the record of all its requests and replies.
+//! A simulated client. It pipelines requests, restores its session and watches after reconnecting,
+//! and records every request and reply.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,14 +17,13 @@ use crate::history::record::Touch;
 use crate::history::{Entry, Event, Reply, Request};
 use crate::rng::Rng;
 
-/// What all clients did and saw, in the order in which it happened.
+/// A chronological record of all client requests, replies and session events.
 #[derive(Debug, Default)]
 pub struct Recorder {
-    /// The events so far.
     pub entries: Vec<Entry>,
     /// Sessions that a read-only server granted.
     pub limited: BTreeSet<i64>,
-    /// The present, in ms.
+    /// The current simulated time.
     pub now_ms: i64,
     calls: u64,
 }
@@ -35,38 +34,40 @@ impl Recorder {
     }
 }
 
-/// How far a client has come.
+/// The state of a client's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// It is not connected.
+    /// The client is not connected.
     Away,
-    /// It has sent its connect request.
+    /// The client is waiting for the response to its connect request.
     Connecting,
-    /// It has a session.
+    /// The session is established.
     Open,
 }
 
 /// The workload of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Habit {
-    /// It sends all kinds of requests.
+    /// Sends all kinds of requests.
     All,
-    /// It reads and syncs, and waits for no write: nothing makes it leave a leader that lost the others.
+    /// Sends only reads and syncs. With no write to time out, the client can stay connected to a
+    /// leader that has lost its quorum.
     Reads,
-    /// It keeps a copy of the tree by watches.
+    /// Mirrors the tree using a persistent watch.
     Mirrors,
-    /// It only creates znodes with the numbers of its calls, and accepts a server that has gone back.
+    /// Only creates znodes named after call numbers, and accepts a server whose state was rolled
+    /// back.
     Appends,
 }
 
-/// How a client goes from one connection to the next.
+/// The reconnection behavior of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
-    /// Seldom, and its xids go on.
+    /// Reconnects rarely and keeps incrementing its xids.
     Settled,
-    /// Often, and its xids begin again.
+    /// Reconnects often and restarts its xids on each connection.
     Recounts,
-    /// Often, and it sends requests together with its handshake.
+    /// Reconnects often and sends requests without waiting for the handshake response.
     Eager,
 }
 
@@ -78,6 +79,7 @@ enum Left {
     Children,
 }
 
+/// A request that is waiting for its reply.
 #[derive(Debug)]
 struct Asked {
     call: u64,
@@ -89,19 +91,17 @@ struct Asked {
 #[derive(Debug)]
 pub struct Client {
     pub number: usize,
-    /// The server that it is connected to, with the number of the connection.
+    /// The server index and connection ID, while connected.
     pub at: Option<(usize, u32)>,
-    /// How far it has come.
     pub phase: Phase,
-    /// When its wait times out.
+    /// The time at which the client stops waiting for a reply.
     pub patience_ms: i64,
-    /// It never times out, and never closes a connection by itself.
+    /// Whether the client waits indefinitely and never disconnects on its own.
     pub patient: bool,
-    /// How it changes connections.
     pub manner: Manner,
-    /// When it does the next thing.
+    /// The time of the client's next action.
     pub next_ms: i64,
-    /// The session; 0 for none.
+    /// The session ID, or 0 if the client has no session.
     pub session: i64,
     timeout_ms: i32,
     wanted_ms: i32,
@@ -109,43 +109,43 @@ pub struct Client {
     xid: i32,
     asked: VecDeque<Asked>,
     watches: BTreeSet<(String, Left)>,
-    /// Znodes with the last versions that it saw.
+    /// The last version that the client saw of each known znode.
     known: BTreeMap<String, i32>,
-    /// Its copy of the tree, if it keeps one by persistent watches.
+    /// The state of the persistent watch, if the client mirrors the tree.
     pub mirror: Option<Mirror>,
     habit: Habit,
-    /// It accepts a read-only server.
+    /// Whether the client accepts a read-only server.
     pub reads_only: bool,
-    /// New sessions are known to their server only.
+    /// Whether new sessions start as local sessions.
     pub locally: bool,
-    /// Its session is known to be global.
+    /// Whether the session is known to be global.
     shared: bool,
-    /// Its server is read-only.
+    /// Whether the client is connected to a read-only server.
     pub limited: bool,
-    /// It uses this connection without waiting for the answer to its handshake.
+    /// Whether the client uses this connection without waiting for the handshake response.
     pub is_early: bool,
     sent_ms: i64,
-    /// Requests that were answered.
+    /// The number of replies received.
     pub answered: u64,
-    /// Sessions that it lost.
+    /// The number of sessions that have expired.
     pub expired: u64,
-    /// Times that it came back to its session.
+    /// The number of times that the client has resumed a session.
     pub moved: u64,
 }
 
 /// The result of processing bytes from the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// The connection goes on.
+    /// The connection stays open and no action is needed.
     Fine,
-    /// The client wants to send something at once.
+    /// The handshake has completed, so the client can restore its watches.
     Say,
     /// The client closes the connection.
     Close,
 }
 
 impl Client {
-    /// A client that has not connected.
+    /// Creates a disconnected client.
     pub fn new(number: usize, wanted_ms: i32, habit: Habit) -> Client {
         Client {
             number,
@@ -177,12 +177,12 @@ impl Client {
         }
     }
 
-    /// The number of unanswered requests.
+    /// Returns the number of unanswered requests, including a connect request.
     pub fn waits(&self) -> usize {
         self.asked.len() + usize::from(self.phase == Phase::Connecting)
     }
 
-    /// When its oldest unanswered request was sent; the connect request counts too.
+    /// Returns when the oldest unanswered request or connect request was sent.
     pub fn waits_since_ms(&self) -> Option<i64> {
         match self.phase {
             Phase::Connecting => Some(self.sent_ms),
@@ -195,12 +195,12 @@ impl Client {
         self.patience_ms = if self.patient { i64::MAX } else { now_ms + ms };
     }
 
-    /// How long it may be silent, in ms.
+    /// Returns the ping interval.
     pub fn ping_ms(&self) -> i64 {
         i64::from(self.timeout_ms) / 3
     }
 
-    /// The handshake.
+    /// Starts the handshake and returns the encoded connect request.
     pub fn connect(&mut self, record: &mut Recorder) -> Vec<u8> {
         let now_ms = record.now_ms;
         if self.manner == Manner::Recounts {
@@ -227,7 +227,7 @@ impl Client {
         out
     }
 
-    /// The frame body of the next random request, or of a ping.
+    /// Returns the frame body of the next random request or ping.
     pub fn ask(&mut self, rng: &mut Rng, record: &mut Recorder) -> Vec<u8> {
         if self.mirror.is_some() || rng.one_in(12) {
             return self.ping(record.now_ms);
@@ -245,7 +245,7 @@ impl Client {
         self.ask_for(request, record)
     }
 
-    /// The frame of a request.
+    /// Records a request as sent and returns its frame body.
     pub fn ask_for(&mut self, request: Request, record: &mut Recorder) -> Vec<u8> {
         let mut out = Vec::new();
         self.xid += 1;
@@ -265,20 +265,20 @@ impl Client {
         self.sent_ms = now_ms;
     }
 
-    /// Whether it leaves now. That is likely at first, so that the next connection repeats the xid of a
-    /// write that is in flight.
+    /// Decides whether to disconnect with a write in flight. This is more likely at low xids, so
+    /// that the next connection reuses the xid of that write.
     pub fn moves_on(&self, rng: &mut Rng) -> bool {
         self.manner != Manner::Settled
             && self.asked.back().is_some_and(|asked| asked.request.is_write())
             && rng.one_in(if self.xid <= 3 { 3 } else { 20 })
     }
 
-    /// Whether it has asked for the end of its session.
+    /// Returns whether a request to close the session is pending.
     pub fn closes(&self) -> bool {
         self.asked.back().is_some_and(|asked| matches!(asked.request, Request::Close))
     }
 
-    /// A ping, when one is due.
+    /// Returns an encoded ping if one is due.
     pub fn due_ping(&mut self, now_ms: i64) -> Option<Vec<u8>> {
         (now_ms - self.sent_ms >= self.ping_ms()).then(|| self.ping(now_ms))
     }
@@ -290,7 +290,7 @@ impl Client {
         out
     }
 
-    /// The first requests on a new connection: they restore its watches.
+    /// Returns the requests that restore the client's watches on a new connection.
     pub fn greet(&mut self) -> Vec<Vec<u8>> {
         let mut frames = Vec::new();
         let mut lists: [Vec<_>; 5] = Default::default();
@@ -323,7 +323,7 @@ impl Client {
         frames
     }
 
-    /// The connection is gone.
+    /// Handles the loss of the connection and discards the pending requests.
     pub fn disconnected(&mut self, record: &mut Recorder) {
         self.at = None;
         self.asked.clear();
@@ -336,7 +336,7 @@ impl Client {
         }
     }
 
-    /// The session has ended, for any reason.
+    /// Resets the session state after the session has closed or expired.
     fn lost(&mut self) {
         self.session = 0;
         self.shared = false;
@@ -350,10 +350,10 @@ impl Client {
         }
     }
 
-    /// Takes frames of the server.
+    /// Processes frames received from the server.
     ///
     /// # Errors
-    /// A reply that no server may send.
+    /// Fails if the server violated the protocol.
     pub fn take(&mut self, mut bytes: &[u8], record: &mut Recorder) -> Result<Taken, String> {
         let mut taken = Taken::Fine;
         while let frame::Cut::Frame { length } = frame::cut(bytes, 1 << 20) {
@@ -382,7 +382,7 @@ impl Client {
                 self.last_zxid = self.last_zxid.max(header.zxid.0);
             }
             number if number < 0 => {
-                // A ping or setWatches: the latter's reply has the zxid at which they begin.
+                // This is a ping or setWatches reply. Restored watches start at the reply's zxid.
                 if let Some(mirror) = self.mirror.as_mut().filter(|_| number == xid::SET_WATCHES) {
                     mirror.arm(header.zxid.0);
                 }
@@ -399,7 +399,7 @@ impl Client {
                 return Err("a new session is refused by an answer".to_owned());
             }
             self.expired += 1;
-            // Other servers do not know a local session of this server.
+            // A local session is unknown to other servers, so a refusal does not prove expiry.
             if self.shared {
                 record.add(Event::Expired { session: self.session });
             }
@@ -489,7 +489,7 @@ impl Client {
         Ok(Taken::Fine)
     }
 
-    /// Remembers the data for later requests, and the watches that were set.
+    /// Records the znode versions and watches that result from a reply.
     fn learn(&mut self, request: &Request, reply: &Reply) {
         // A session that has an ephemeral is global.
         self.shared |= match (request, reply) {

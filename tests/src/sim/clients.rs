@@ -1,4 +1,4 @@
-//! The simulated clients: their connections and their next actions.
+//! Drives the simulated clients and connects them to the network.
 
 use zk_core::replica::ServerRole;
 use zk_core::{ConnId, Event, PeerId, Replica};
@@ -22,8 +22,8 @@ impl World {
         let Packet::ToClient(_, _, bytes) = packet else { return self.disconnect(client) };
         let told = self.record.entries.len();
         let taken = self.clients[client].take(&bytes, &mut self.record);
-        // A deposed leader that does not know it yet, or its follower, reports newer sessions as
-        // expired, as Apache's servers do.
+        // As in ZooKeeper, a leader that has not noticed its replacement reports newer sessions as
+        // expired. So do its followers.
         let deposed = self.servers[to.server].disk.epochs().current < self.monitor.newest_epoch();
         if deposed && matches!(self.record.entries[told..].last(), Some(last) if last.is_expiry()) {
             self.record.entries.truncate(told);
@@ -63,7 +63,7 @@ impl World {
         }
     }
 
-    /// The client ends its connection; what it asked for before may still arrive.
+    /// Closes a client's connection. Requests that were already sent may still arrive.
     pub fn disconnect(&mut self, client: usize) {
         let Some((server, conn)) = self.clients[client].at else { return };
         self.clients[client].disconnected(&mut self.record);
@@ -71,25 +71,25 @@ impl World {
         self.net.send(&mut self.rng, self.now_ms, true, to, Packet::Gone(conn));
     }
 
-    /// Where a client's requests arrive: a stream that no server's connection shares. It may outlive
-    /// a process.
+    /// Returns the endpoint that receives a client's requests. It is distinct from all peer
+    /// endpoints and can outlive the server process.
     fn client_end(&self, server: usize, conn: u32) -> End {
         let peer = PeerId((1 << 61) + u64::from(conn));
         End { server, boot: 0, peer }
     }
 
-    /// Where a client's replies arrive. Each direction of a connection is a stream of its own.
+    /// Returns the endpoint that receives a client's replies. Each direction is a separate stream.
     pub(super) fn inbox(&self, server: usize, conn: u32) -> End {
         End { peer: PeerId((1 << 62) + u64::from(conn)), ..self.client_end(server, conn) }
     }
 
-    /// The client takes no replies for a while, and goes on sending. Half of the time its server
-    /// declines to read meanwhile, and reports that to its core.
+    /// Makes a client stop reading replies for a while as it keeps sending. In half of the cases,
+    /// the server applies backpressure and reports this to its core.
     fn read_slowly(&mut self, client: usize) {
         let Some((server, conn)) = self.clients[client].at else { return };
         self.counts.count("client reads slowly");
         let until_ms = self.now_ms + self.rng.below(self.plan.timeout_ms as usize) as i64;
-        // It ends with the other faults.
+        // The delay must not outlast the fault phase.
         let until_ms = until_ms.min(self.faults_end_ms);
         self.note(|| format!("client {client} reads nothing until {until_ms}"));
         self.net.hold(self.inbox(server, conn), until_ms);
@@ -102,8 +102,8 @@ impl World {
         }
     }
 
-    /// A client is on one side of a cut, and some servers are on the other. Its connections to these
-    /// are of no use: it notices, they do not.
+    /// Partitions a client from the given servers. If this breaks its connection, only the client
+    /// notices.
     pub(super) fn part(&mut self, client: usize, servers: impl Iterator<Item = usize>) {
         for server in servers {
             self.apart.insert((client, server));
@@ -126,7 +126,7 @@ impl World {
         self.net.send(&mut self.rng, self.now_ms, true, to, Packet::ToServer(conn, frame));
     }
 
-    /// The client connects to a server, if that one serves.
+    /// Connects a client to a server, provided that the server is reachable and serving.
     pub fn connect_client(&mut self, number: usize, server: usize) {
         let apart = self.apart.contains(&(number, server));
         let state = &mut self.servers[server];
@@ -154,7 +154,7 @@ impl World {
         }
     }
 
-    /// The client asks for something.
+    /// Sends a request from a client.
     pub fn ask(&mut self, number: usize, request: Request) {
         let frame = self.clients[number].ask_for(request, &mut self.record);
         self.say(number, frame);
@@ -184,12 +184,12 @@ impl World {
         match self.rng.below(400) {
             0 | 1 if patient => {}
             0 => {
-                // It goes elsewhere with its session.
+                // Move the session to a new connection.
                 self.counts.count("client moves");
                 return self.disconnect(number);
             }
             1 => {
-                // It is away for so long that its session may end.
+                // Stay disconnected long enough that the session may expire.
                 self.counts.count("client sleeps");
                 self.disconnect(number);
                 let timeout_ms = self.plan.timeout_ms as usize;
@@ -198,7 +198,7 @@ impl World {
                 return;
             }
             2 => {
-                // It stays connected and sends nothing.
+                // Stay connected but send nothing.
                 self.counts.count("client is silent");
                 let sleep_ms = self.rng.below(2 * self.plan.timeout_ms as usize) as i64;
                 self.clients[number].next_ms = now_ms + sleep_ms;

@@ -1,8 +1,8 @@
-//! A simulated disk: what was written, what of it is durable, and what a crash leaves.
+//! A simulated disk that tracks which writes are durable and which survive a crash.
 //!
-//! The log is a list of txns, but what a loss of power leaves of it is decided by the server's own
-//! code: the records are laid out as in a segment, sectors are lost, and the log is scanned. The
-//! epochs, a published snapshot and a cut are there whole or not at all.
+//! The log is a list of transactions. To simulate a power loss, the records are encoded as a
+//! segment, some sectors are dropped, and the server's real recovery code scans the result. Saving
+//! epochs, publishing a snapshot and truncating the log are atomic.
 
 mod copies;
 mod damage;
@@ -21,21 +21,21 @@ use crate::rng::Rng;
 pub use damage::Damage;
 pub use refusal::{Errand, Refusal, Refused};
 
-/// Which data is lost when a process ends.
+/// The kind of crash, which determines what data can be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// Data that was not handed to the operating system.
+    /// The process dies and loses data that it has not passed to the operating system.
     Process,
-    /// Data that was not synced, in part or whole, in any order.
+    /// The host loses power, and any part of the unsynced data may be lost.
     Power,
 }
 
-/// A txn of the log.
+/// A transaction in the simulated log.
 #[derive(Clone, Debug)]
 pub struct Logged {
     pub zxid: Zxid,
     pub txn: Rc<[u8]>,
-    /// The newest durable zxid when it was written.
+    /// The newest durable zxid at the time this record was written.
     watermark: Zxid,
 }
 
@@ -44,47 +44,47 @@ pub struct Logged {
 pub struct Saved {
     pub zxid: Zxid,
     pub pieces: Vec<Vec<u8>>,
-    /// Records of the log before this place do not count for it.
+    /// The index of the first log record that can be replayed on top of this snapshot.
     pub log_from: usize,
 }
 
-/// The disk's jobs, done in order.
+/// A queued disk operation. Operations complete in order.
 #[derive(Debug)]
 pub enum Work {
     /// Sync the log up to this number of records.
     Sync(usize, Zxid),
     /// Write the epochs.
     Epochs(Epochs),
-    /// Publish a snapshot; whether it is of a database that was received.
+    /// Publish a snapshot. The flag is set if it was received from the leader.
     Publish(Saved, bool),
-    /// Report that a snapshot cannot be written: where the log after it begins, and whether it is of
-    /// a received database.
+    /// Report a failed snapshot. The fields are the index of the log record that follows it and
+    /// whether it was received from the leader.
     Refuse(usize, bool),
-    /// Cut the log and reload the state.
+    /// Truncate the log if a zxid is given, then reload the state.
     Reload(Option<Zxid>),
-    /// Read txns for a learner: after the first zxid, up to the second.
+    /// Read the transactions after the first zxid, up to the second, for a learner.
     Read(PeerId, Zxid, Zxid),
 }
 
-/// The report of a finished job.
+/// The result of a completed disk operation.
 #[derive(Debug)]
 pub enum Done {
-    /// The log is durable up to here.
+    /// The log is durable up to this zxid.
     Durable(Zxid),
     /// The epochs are durable.
     Epochs(Epochs),
-    /// The snapshot is durable; whether it replaces all other data.
+    /// The snapshot is durable. The flag is set if it replaces all other data.
     Taken(Zxid, bool),
-    /// A snapshot could not be written; whether it was of a database that was received.
+    /// A snapshot could not be written. The flag is set if it was received from the leader.
     Refused(bool),
-    /// The state was reloaded, after an optional cut.
+    /// The state was reloaded, after an optional truncation.
     Reloaded(Box<Recovered>, Option<Zxid>),
-    /// The txns that were read; `None` if reading failed.
+    /// The transactions that were read; `None` if reading failed.
     Read(PeerId, Zxid, Option<LogPiece>),
 }
 
 impl Done {
-    /// Passes the report to a replica, in one step.
+    /// Converts the result to an event and passes it to `step`.
     pub fn tell(self, step: impl FnOnce(Event<'_>)) {
         match self {
             Done::Durable(zxid) => step(Event::Durable { zxid }),
@@ -101,22 +101,22 @@ impl Done {
 
 #[derive(Debug)]
 pub struct Disk {
-    /// The provenance and the list of members.
+    /// The stored provenance and membership.
     pub stored: Stored,
-    /// Its log and snapshots do not load, until a received database replaces them.
+    /// Whether the log and snapshots are unreadable. A snapshot from the leader clears this flag.
     pub is_damaged: bool,
-    /// The txns that each cut has removed, and the txn before them.
+    /// For each truncation, the last remaining zxid and the transactions that were removed.
     pub tails: Vec<(Option<Zxid>, Vec<Logged>)>,
     log: Vec<Logged>,
     durable: usize,
     epochs: Epochs,
     snapshots: Vec<Saved>,
-    /// Work under way with the time at which it is done.
+    /// The pending operations and their completion times.
     work: VecDeque<(i64, Work)>,
     writing: Option<(Saved, bool)>,
-    /// The log does not begin at the first txn.
+    /// Whether the log lacks its oldest transactions and therefore depends on a snapshot.
     begins_later: bool,
-    /// How often its log was cut or replaced.
+    /// The number of times that the log was truncated or replaced.
     rewrites: u64,
     fails: bool,
     refusals: Vec<Refusal>,
@@ -125,7 +125,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// An empty disk.
+    /// Creates an empty disk.
     pub fn new(salt: u64) -> Disk {
         Disk {
             stored: Stored::default(),
@@ -146,7 +146,7 @@ impl Disk {
         }
     }
 
-    /// Appends a record; not durable before the next sync.
+    /// Appends a record, which becomes durable with the next sync.
     pub fn append(&mut self, zxid: Zxid, txn: Rc<[u8]>) {
         assert!(self.unpublished_from().is_none(), "{zxid} is appended behind a received database");
         let watermark = self.durable.checked_sub(1).map_or(Zxid::ZERO, |at| self.log[at].zxid);
@@ -164,7 +164,7 @@ impl Disk {
         saved.chain(writing).chain(queued).max().unwrap_or(0)
     }
 
-    /// Where the log of a received database begins that is not on disk yet.
+    /// Returns the log index that follows a received snapshot, if one is not yet durable.
     fn unpublished_from(&self) -> Option<usize> {
         let writing = self.writing.iter().filter(|(_, replaces)| *replaces);
         let queued = self.work.iter().filter_map(|(_, work)| match work {
@@ -176,12 +176,12 @@ impl Disk {
         writing.map(|(saved, _)| saved.log_from).chain(queued).min()
     }
 
-    /// When the first job finishes.
+    /// Returns when the next operation completes, or `i64::MAX` if the disk is idle.
     pub fn next_ms(&self) -> i64 {
         self.work.front().map_or(i64::MAX, |(at, _)| *at)
     }
 
-    /// Asks for a sync of everything that is appended.
+    /// Queues a sync of all appended records.
     pub fn sync(&mut self, done_ms: i64) {
         if let Some(last) = self.log.last() {
             let (zxid, count) = (last.zxid, self.log.len());
@@ -189,7 +189,7 @@ impl Disk {
         }
     }
 
-    /// Whether something is appended that no sync was asked for.
+    /// Returns whether any record is neither durable nor covered by a queued sync.
     pub fn wants_sync(&self) -> bool {
         let asked = self.work.iter().filter_map(|(_, work)| match work {
             Work::Sync(count, _) => Some(*count),
@@ -204,12 +204,12 @@ impl Disk {
         self.work.push_back((done_ms.max(last), work));
     }
 
-    /// Whether the next sync will fail.
+    /// Sets whether the next sync will fail.
     pub fn fail_next(&mut self, fails: bool) {
         self.fails = fails;
     }
 
-    /// Whether the work that is due fails.
+    /// Returns whether the next operation is a failing sync, and clears the fault if so.
     pub fn fails_next(&mut self) -> bool {
         let syncs = matches!(self.work.front(), Some((_, Work::Sync(..))));
         syncs && std::mem::take(&mut self.fails)
@@ -220,7 +220,7 @@ impl Disk {
         self.writing = Some((Saved { zxid, pieces: Vec::new(), log_from }, replaces));
     }
 
-    /// Abandons the snapshot, although it may still reach the disk: nothing is reported of it.
+    /// Discards any unpublished snapshot without reporting a result.
     pub fn abandon_snapshot(&mut self) {
         self.writing = None;
         self.work.retain(|(_, work)| !matches!(work, Work::Publish(..) | Work::Refuse(..)));
@@ -236,7 +236,7 @@ impl Disk {
         }
     }
 
-    /// Carries out an effect without delay. False when the effect is not for the disk.
+    /// Carries out an effect without delay. Returns false if it is not a disk effect.
     pub fn carry_out_at_once(&mut self, effect: &Effect, bytes: &[u8]) -> bool {
         let builds_on_log = matches!(
             effect,
@@ -262,7 +262,7 @@ impl Disk {
         true
     }
 
-    /// Finishes the first work.
+    /// Completes the oldest pending operation.
     pub fn finish(&mut self, config: &Config) -> Option<Done> {
         let (_, work) = self.work.pop_front()?;
         let done = self.report_of(&work);
@@ -274,14 +274,14 @@ impl Disk {
         }))
     }
 
-    /// Drops the first work if `skips` chooses it, and returns its report all the same.
+    /// Drops the next operation if `skips` matches it, but still reports it as completed.
     pub fn skip_if(&mut self, skips: impl Fn(&Work) -> bool) -> Option<Done> {
         self.work.front().filter(|(_, work)| skips(work))?;
         let (_, work) = self.work.pop_front()?;
         self.report_of(&work)
     }
 
-    /// `None` for a reload, whose report depends on its effect.
+    /// Returns the result of an operation, or `None` for a reload, which must be executed first.
     fn report_of(&self, work: &Work) -> Option<Done> {
         match work {
             Work::Sync(_, zxid) => Some(Done::Durable(*zxid)),
@@ -293,7 +293,7 @@ impl Disk {
         }
     }
 
-    /// A few txns of the log; now and then it cannot be read.
+    /// Reads a few transactions from the log. Fails for some zxids to simulate read errors.
     fn read(&self, after: Zxid, through: Zxid) -> Option<LogPiece> {
         const TXNS: usize = 3;
         let above = self.log.partition_point(|logged| logged.zxid <= after);
@@ -343,16 +343,16 @@ impl Disk {
     /// Loads the state, as a starting server does.
     ///
     /// # Errors
-    /// Why the server does not start.
+    /// Fails if the snapshot or a transaction cannot be loaded.
     pub fn load(&self, config: &Config) -> Result<Recovered, String> {
         self.load_watched(config, &mut |_, _| {})
     }
 
-    /// As `load`; also shows the tree of the snapshot and the tree after each txn: every state that a
-    /// start could have found if the log had ended there.
+    /// Loads the state like `load`, and calls `show` after the snapshot and after each transaction.
+    /// This exposes every state that a shorter log would have produced.
     ///
     /// # Errors
-    /// Why the server does not start.
+    /// Fails if the snapshot or a transaction cannot be loaded.
     pub fn load_watched(
         &self,
         config: &Config,
@@ -380,10 +380,11 @@ impl Disk {
         Ok(recovered)
     }
 
-    /// The process ends.
+    /// Simulates a crash by discarding a random part of the data that is not durable.
     ///
     /// # Errors
-    /// When recovery loses what was durable, invents something, or refuses an honest loss of power.
+    /// Fails if recovery loses a durable record, finds one that was never written, or rejects a log
+    /// that only suffered a power loss.
     pub fn crash(&mut self, loss: Loss, rng: &mut Rng) -> Result<(), String> {
         self.writing = None;
         self.fails = false;
@@ -418,61 +419,62 @@ impl Disk {
         self.snapshots = vec![saved];
     }
 
-    /// How often its log was cut or replaced, which voids earlier acknowledgements.
+    /// Returns how often the log was truncated or replaced. Both invalidate earlier
+    /// acknowledgments.
     pub fn rewrites(&self) -> u64 {
         self.rewrites
     }
 
-    /// Txns of the log that are durable.
+    /// Returns the durable prefix of the log.
     pub fn durable_log(&self) -> &[Logged] {
         &self.log[..self.durable]
     }
 
-    /// All txns of the log.
+    /// Returns the entire log, including records that are not durable yet.
     pub fn log(&self) -> &[Logged] {
         &self.log
     }
 
-    /// The received database that the log continues, if there is one, and the later snapshots.
+    /// Returns the snapshot on which the log is based, if any, and the later snapshots.
     pub fn snapshots(&self) -> (Option<&Saved>, &[Saved]) {
         let (received, later) = self.snapshots.split_at(usize::from(self.begins_later));
         (received.first(), later)
     }
 
-    /// The zxid of the newest snapshot.
+    /// Returns the zxid of the newest snapshot.
     pub fn snapshot(&self) -> Option<Zxid> {
         self.snapshots.last().map(|saved| saved.zxid)
     }
 
-    /// Whether there is a state from which this zxid can be reached.
+    /// Returns whether the stored data goes back far enough to rebuild the state at `zxid`.
     pub fn reaches(&self, zxid: Zxid) -> bool {
         !self.begins_later || self.snapshots.iter().any(|saved| saved.zxid <= zxid)
     }
 
-    /// Whether a snapshot is newer than this zxid.
+    /// Returns whether any snapshot is newer than `zxid`.
     pub fn has_snapshot_above(&self, zxid: Zxid) -> bool {
         self.snapshots.iter().any(|saved| saved.zxid > zxid)
     }
 
-    /// The newest zxid that is durable, in the log or a snapshot.
+    /// Returns the newest zxid that is durable in the log or in a snapshot.
     pub fn durable_last(&self) -> Zxid {
         let logged = self.durable_log().last().map_or(Zxid::ZERO, |logged| logged.zxid);
         logged.max(self.snapshot().unwrap_or(Zxid::ZERO))
     }
 
-    /// Whether a txn is durable, in the log or covered by a snapshot.
+    /// Returns whether a transaction is durable in the log or covered by a snapshot.
     pub fn has(&self, zxid: Zxid) -> bool {
         let log = self.durable_log();
         self.snapshot().is_some_and(|saved| saved >= zxid)
             || log.binary_search_by_key(&zxid, |logged| logged.zxid).is_ok()
     }
 
-    /// The epochs that are durable.
+    /// Returns the durable epochs.
     pub fn epochs(&self) -> Epochs {
         self.epochs
     }
 
-    /// A new, empty disk.
+    /// Replaces the disk with an empty one.
     pub fn wipe(&mut self) {
         *self = Disk::new(self.salt.rotate_left(7));
     }

@@ -1,16 +1,16 @@
-//! Disks that hang, refuse or are full, and logs that are damaged where they are cut.
+//! Injects disk faults: hangs, I/O errors, lack of space and corruption during log truncation.
 
 use super::disk::{Damage, Errand, Refusal, Refused};
 use super::plan::Fault;
 use super::{SESSION_MS_MAX, World};
 
-/// The shortest time for which a disk hangs, in ms: longer than any session timeout.
+/// The minimum duration of a disk hang, which exceeds every session timeout.
 const HANG_MS_MIN: i64 = SESSION_MS_MAX as i64 + 2_000;
-/// The longest, in ms.
+/// The maximum duration of a disk hang.
 pub(super) const HANG_MS_MAX: i64 = HANG_MS_MIN + 15_000;
 
 impl World {
-    /// Injects one of the faults of this module.
+    /// Injects a `HungDisk`, `Refusal`, `NoRoom` or `DamagedCut` fault.
     pub(super) fn trouble_disk(&mut self, fault: Fault, server: usize) {
         let name = fault.name();
         match fault {
@@ -33,7 +33,8 @@ impl World {
     }
 
     fn hang_disk(&mut self, server: usize) {
-        // While most disks hang, nothing else happens, so that case is kept rare.
+        // Keep simultaneous hangs rare, because the ensemble makes no progress while most disks
+        // hang.
         let others = self.servers.iter().any(|state| state.disk_hangs_until_ms > 0);
         if self.servers[server].replica.is_none() || (others && !self.rng.one_in(4)) {
             return;
@@ -43,7 +44,7 @@ impl World {
         self.note(|| format!("S{} disk hangs for {for_ms}", server + 1));
     }
 
-    /// Whether a disk hangs. The fault is counted when the disk resumes.
+    /// Returns whether a disk is hanging. The fault is counted when the disk resumes.
     pub(super) fn disk_hangs(&mut self, server: usize) -> bool {
         let until_ms = &mut self.servers[server].disk_hangs_until_ms;
         if *until_ms > self.now_ms {
@@ -55,7 +56,7 @@ impl World {
         false
     }
 
-    /// A snapshot has begun, and there may be no free space for its file.
+    /// Gives an installed disk fault a chance to fail the snapshot that has just started.
     pub(super) fn refuse_begun_snapshot(&mut self, server: usize) {
         if !self.servers[server].disk.may_refuse() || self.rng.one_in(2) {
             return;
@@ -66,7 +67,8 @@ impl World {
         }
     }
 
-    /// The work of a disk that is due, if it fails.
+    /// Applies faults to the next disk operation. Returns the shell's reaction if the operation
+    /// fails.
     pub(super) fn refused_work(&mut self, server: usize) -> Option<Refused> {
         let disk = &mut self.servers[server].disk;
         match disk.damaged_cut(&mut self.rng) {

@@ -1,4 +1,4 @@
-//! Faults, drawn from the kinds that the plan allows.
+//! Schedules and injects random faults of the kinds that the plan allows.
 
 use zk_core::{Event, Port, Replica};
 
@@ -9,11 +9,11 @@ use super::net::{End, Packet};
 use super::plan::{Fault, Story};
 use crate::history::Request;
 
-/// How long a rolling restart waits for all to serve, in ms.
+/// How long a rolling restart waits for all servers to be serving.
 const ROLL_MS: i64 = 2_000;
 
 impl World {
-    /// When the next fault comes.
+    /// Schedules the next fault.
     pub(super) fn draw_fault(&mut self) {
         let every_ms = self.plan.fault_every_ms;
         let none = every_ms == 0 || self.plan.faults.is_empty();
@@ -28,7 +28,7 @@ impl World {
         if self.rng.one_in(2) { Loss::Process } else { Loss::Power }
     }
 
-    /// The process ends, and starts again within that time.
+    /// Crashes a server and schedules its restart within `ms_max`.
     pub(super) fn down(&mut self, server: usize, loss: Loss, ms_max: usize) {
         self.crash(server, loss);
         let after_ms = 1 + self.rng.below(ms_max) as i64;
@@ -38,13 +38,13 @@ impl World {
     pub(super) fn fault(&mut self) {
         let faults = self.plan.faults.clone();
         let fault = *self.rng.pick(&faults);
-        // An operator's job takes time.
+        // Operator actions advance the clock, and no other fault may become due meanwhile.
         self.next_fault_ms = i64::MAX;
         self.inflict(fault);
         self.draw_fault();
     }
 
-    /// Injects a fault of this kind at a random place.
+    /// Injects a fault of the given kind into a randomly chosen target.
     pub fn inflict(&mut self, fault: Fault) {
         let server = self.rng.below(self.servers.len());
         let up = self.servers[server].replica.is_some();
@@ -65,7 +65,7 @@ impl World {
             Fault::RestartLeader => self.restart_at_random(self.newest_leader().unwrap_or(server)),
             Fault::CrashMidStep if up => {
                 self.servers[server].dies_behind = Some(self.rng.below(40));
-                // Counted when it happens.
+                // The fault is counted when the crash actually happens.
                 return;
             }
             Fault::Rolling if self.rolling.is_empty() => {
@@ -96,7 +96,6 @@ impl World {
                 let for_ms = self.rng.below(3_000) as i64;
                 self.servers[server].disk_slow_until_ms = self.now_ms + for_ms;
             }
-            // Counted when it happens.
             Fault::FailedSync if up => return self.servers[server].disk.fail_next(true),
             Fault::FullDisk if up && self.servers[server].paused_until_ms <= self.now_ms => {
                 self.full_disk(server);
@@ -105,7 +104,7 @@ impl World {
             Fault::ClockJump => self.jump_clock_at_random(server),
             Fault::Wipe => return self.wipe(server),
             Fault::Reconfig => return self.change_members(),
-            // Counted when it happens.
+            // These faults are counted only when they take effect.
             Fault::WrongCertificate => return self.give_wrong_certificate(server),
             Fault::HungDisk | Fault::Refusal | Fault::NoRoom | Fault::DamagedCut => {
                 return self.trouble_disk(fault, server);
@@ -122,7 +121,7 @@ impl World {
         self.note(|| format!("S{} clock jumps by {ms}", server + 1));
     }
 
-    /// A client leaves without a word; if one is held, then that one.
+    /// Makes a client drop its connection without the server noticing. Held clients are preferred.
     pub(super) fn abandon_any(&mut self) {
         let is_held =
             |client: &usize| self.connection(*client).is_some_and(|it| !self.serves(it.0));
@@ -144,7 +143,7 @@ impl World {
         (0..self.servers.len()).filter(|at| leads(at).is_some()).max_by_key(leads)
     }
 
-    /// The servers of one side do not hear those of the other. Every other time clients have a side,
+    /// Partitions the servers into two sides. In half of the cases, the clients are partitioned
     /// too.
     fn halve(&mut self, side: Vec<bool>) {
         let count = side.len();
@@ -171,7 +170,7 @@ impl World {
         self.step(server, Event::DiskSpace { available: false });
     }
 
-    /// Restarts the next server of a rolling restart, once all serve or the wait times out.
+    /// Continues a rolling restart once all servers are serving or the wait has timed out.
     pub(super) fn roll(&mut self) {
         let whole = self.servers.iter().all(|server| server.serving);
         if (whole || self.now_ms > self.rolls_at_ms + ROLL_MS)
@@ -183,7 +182,8 @@ impl World {
         }
     }
 
-    /// A client asks for another configuration. Counted when one comes into force.
+    /// Makes a client request a random reconfig. The fault is counted when the reconfig takes
+    /// effect.
     fn change_members(&mut self) {
         let able = |client: &super::client::Client| {
             client.mirror.is_none() && client.phase == Phase::Open && !client.closes()
@@ -200,7 +200,8 @@ impl World {
             let voter = self.monitor.newest_members().is_voter(server as i64 + 1);
             match self.rng.below(8) {
                 0..=2 => leaving.push((server + 1).to_string()),
-                // A voter mostly stays a voter: shrinking ensembles get too small for faults.
+                // Voters usually stay voters, or the ensemble would become too small to tolerate
+                // faults.
                 kind => joining.push(super::line(server, if voter { kind == 3 } else { kind < 5 })),
             }
         }
@@ -243,7 +244,7 @@ impl World {
         self.note(|| format!("{}: {cut} directions are cut", fault.name()));
     }
 
-    /// A server's port silently drops new connections until the network heals.
+    /// Makes a server's port silently drop new connections until the network heals.
     pub fn firewall(&mut self, server: usize, port: Port) {
         self.net.firewalled.push((server, port));
         self.note(|| format!("S{} is unreachable on its {port:?} port", server + 1));
@@ -272,8 +273,8 @@ impl World {
         self.net.send(rng, now_ms, false, other, Packet::Closed);
     }
 
-    /// Flips a bit of durable data while a server is down. Recovery must refuse to start, or find
-    /// all txns that it had.
+    /// Flips a bit in the durable data of a stopped server. Recovery must either fail or find every
+    /// transaction.
     fn flip(&mut self) {
         let down = |at: &usize| self.servers[*at].replica.is_none();
         let down: Vec<usize> = (0..self.servers.len()).filter(down).collect();
@@ -290,7 +291,8 @@ impl World {
     }
 
     fn wipe(&mut self, server: usize) {
-        // One at a time, and only while all others have everything: a majority's loss is final.
+        // Wipe a disk only while all other servers are healthy, because data lost on a majority
+        // cannot be recovered.
         let whole = (0..self.servers.len()).all(|other| other == server || self.is_healthy(other));
         let voters = self.monitor.newest_members().voters().count();
         if !self.plan.wipes || !whole || voters < 3 || self.monitor.may_vote_alone(server) {

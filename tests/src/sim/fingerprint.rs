@@ -1,17 +1,17 @@
-//! A hash of every effect of a run, in order. A change that only restructures the core keeps it.
+//! Hashes all effects of a run in order. A refactoring of the core must not change the hash.
 //!
-//! The texts of log lines are left out, so that they can be reworded; their places and levels count.
+//! Only the position and level of a log message are hashed, so that its text can be reworded.
 
 use std::ops::Range;
 
 use zk_core::{Effect, Effects};
 
-/// The hash so far.
+/// A running hash of the effects in a simulation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fingerprint(pub u64);
 
 impl Fingerprint {
-    /// Adds a number.
+    /// Mixes a value into the hash.
     pub fn mix(&mut self, word: u64) {
         self.0 = (self.0 ^ word).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(29);
     }

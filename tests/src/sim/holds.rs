@@ -1,6 +1,7 @@
-//! The invariants of clients that are held through an election or a restart.
+//! Checks the invariants for clients that are held during an election or a restart.
 //!
-//! That each of their requests is executed once and in order, and that each watch fires, is invariant 26.
+//! Invariant 26 separately checks that their requests execute once and in order, and that their
+//! watches fire.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,16 +11,16 @@ use zk_core::{ConnId, Effect};
 use super::World;
 use super::invariants::{Held, broken};
 
-/// What must have happened in a long search, beside the faults.
+/// The hold-related events that a long search must exercise in addition to the faults.
 pub const HOLD_EVENTS: [&str; 3] =
     ["connection released", "write sent again", "connection adopted"];
 
-/// A server has stopped serving.
+/// A period during which a server is not serving.
 #[derive(Debug)]
 struct Pause {
     since_ms: i64,
     epoch: i64,
-    /// When it last began to lead or to follow.
+    /// The time at which the server last started to lead or follow.
     joined_ms: i64,
     /// The connections that the core has not closed, with their sessions and timeouts.
     conns: BTreeMap<u32, (i64, i64)>,
@@ -31,7 +32,7 @@ pub(super) struct Opened {
     pub at_ms: i64,
     pub server: usize,
     pub conn: u32,
-    /// That server's epoch.
+    /// The server's epoch at that time.
     pub epoch: i64,
 }
 
@@ -44,11 +45,12 @@ pub(super) struct Holds {
     epochs: BTreeMap<i64, (usize, i64)>,
     /// The handshakes of each session.
     opened: BTreeMap<i64, Vec<Opened>>,
-    /// Connections whose handshake is answered but whose requests wait, with the calls made on them.
+    /// Connections whose handshake is answered but whose requests wait, with the calls made on
+    /// them.
     pub parked_calls: BTreeMap<(usize, u32), Vec<u64>>,
-    /// When each of those calls stopped waiting.
+    /// The time at which each parked call stopped waiting.
     pub parked_until_ms: BTreeMap<u64, i64>,
-    /// When the client of each such connection received that answer.
+    /// The time at which the client received the handshake response on each connection.
     answered_ms: BTreeMap<(usize, u32), i64>,
 }
 
@@ -63,7 +65,7 @@ impl Holds {
     }
 
     pub fn on_opened(&mut self, session: i64, opened: Opened) {
-        // A server that was cut off may open a connection long after its client has made a newer one.
+        // A partitioned server may open a connection long after its client has made a newer one.
         let all = self.opened.entry(session).or_default();
         all.push(opened);
         all.sort_by_key(|it| self.answered_ms[&(it.server, it.conn)]);
@@ -79,9 +81,10 @@ impl Holds {
         }
     }
 
-    /// 40: a connection is not released if its client has resumed the session before its server found a
-    /// leader again. Its requests would be executed after those of the newer connection. That cannot happen in
-    /// an `epoch` before the resume's: a leader may take office on late acknowledgements, but commits nothing.
+    /// Invariant 40: a held connection is not released if its client resumed the session elsewhere
+    /// before the server found a new leader. Otherwise its requests would execute after those of
+    /// the newer connection. Epochs older than the resume are exempt, because a leader that is
+    /// established by delayed acknowledgments cannot commit anything.
     fn i40_moved_clients_are_not_released(&self, server: usize, epoch: i64, pause: &Pause) -> Held {
         for (conn, (session, _)) in &pause.conns {
             let all = self.opened.get(session).into_iter().flatten();
@@ -96,7 +99,7 @@ impl Holds {
         Ok(())
     }
 
-    /// When another server than the leader of `epoch` began to lead a later one.
+    /// Returns when a different server first succeeded the leader of `epoch`.
     fn successor_ms(&self, epoch: i64) -> Option<i64> {
         let (leader, _) = self.epochs.get(&epoch)?;
         let later = self.epochs.range(epoch + 1..).map(|(_, it)| it);
@@ -105,7 +108,7 @@ impl Holds {
 }
 
 impl World {
-    /// The server has stopped serving in this step.
+    /// Records that a server has stopped serving in this step.
     pub(super) fn on_pause(&mut self, server: usize) {
         let state = &self.servers[server];
         let session_of = |conn: &u32| {
@@ -131,7 +134,7 @@ impl World {
                 let status = replica.conn_status(ConnId(*conn))?;
                 status.is_open.then_some((*conn, status.session))
             }
-            // The response was still on its way at a restart, which hands over only open connections.
+            // The response was in flight during a restart. Only open connections are handed over.
             None => Some((*conn, self.clients[*state.conns.get(conn)?].session)),
         });
         for (conn, session) in Vec::from_iter(opened) {
@@ -142,7 +145,7 @@ impl World {
         }
     }
 
-    /// Called after each step.
+    /// Updates the hold state after a step, and checks any connections that were released.
     pub(super) fn follow_holds(&mut self, server: usize) {
         let (state, holds) = (&mut self.servers[server], &mut self.holds);
         let Some(replica) = &mut state.replica else { return };
@@ -163,8 +166,8 @@ impl World {
         }
     }
 
-    /// 37: a server that does not serve sends its clients nothing. `later`: the further effects of this step, after
-    /// which the replica's role is read.
+    /// Invariant 37: a server that is not serving sends nothing to its clients. `later` contains
+    /// the step's remaining effects, which the replica's role already reflects.
     pub(super) fn i37_held_clients_get_nothing(&self, server: usize, later: &[Effect]) -> Held {
         let state = &self.servers[server];
         let ends_read_only = |effect: &Effect| matches!(effect, Effect::Log { line, .. } if line.ends_with("read-only mode has ended"));
@@ -177,8 +180,9 @@ impl World {
         Err(broken("i37_held_clients_get_nothing", format!("S{} does not serve", server + 1)))
     }
 
-    /// 38: a hold ends within `agent.holdMs` and a third of the session's timeout. That counts from the
-    /// loss of the leader, or from the beginning of its successor if that was earlier.
+    /// Invariant 38: a hold lasts no longer than `agent.holdMs` or a third of the session timeout.
+    /// It is measured from the loss of the leader or the election of a successor, whichever came
+    /// first.
     pub(super) fn i38_holds_end_in_time(&self) -> Held {
         for (server, pause) in &self.holds.pauses {
             let state = &self.servers[*server];

@@ -1,4 +1,4 @@
-//! The shell of a simulated server: it steps the replica and carries its effects out.
+//! The shell of a simulated server, which passes events to the replica and carries out its effects.
 
 use zk_core::bugs::Bug;
 use zk_core::members::Members;
@@ -10,13 +10,14 @@ use super::invariants::{Held, broken};
 use super::net::{DialAttempt, End, Packet};
 use super::{Fault, Server, World, list_of_joiner, planted};
 
-/// Bytes of a snapshot that are asked for at once.
+/// The number of snapshot bytes requested from the core at a time.
 const SLICE_BYTES: usize = 2_000;
-/// How long each connection request waits for an answer, in ms. The sum is the default `cnxTimeout`.
+/// How long each connection request waits for an answer, in ms. The sum is the default
+/// `cnxTimeout`.
 const DIAL_WAITS_MS: [i64; 3] = [1_000, 2_000, 2_000];
 
 impl World {
-    /// The process starts.
+    /// Starts a server's process from the data on its disk.
     pub fn start(&mut self, server: usize) {
         if self.net.powered_off.remove(&server) {
             self.retransmit();
@@ -29,7 +30,7 @@ impl World {
         state.dies_behind = None;
         let ensemble = state.config.ensemble.as_mut().expect("it is in an ensemble");
         if !ensemble.members.servers.contains_key(&ensemble.me) {
-            // A server list without the server itself is refused, so an operator adds it.
+            // A server rejects a membership that omits it, so the operator adds the missing line.
             let newest = self.monitor.newest_members();
             let list = if self.plan.is_witnessed() { &ensemble.members } else { newest };
             ensemble.members = list_of_joiner(list, server);
@@ -57,7 +58,7 @@ impl World {
         self.step(server, Event::Tick);
     }
 
-    /// The process ends.
+    /// Crashes a server's process without scheduling a restart.
     pub fn crash(&mut self, server: usize, loss: Loss) {
         self.i32_one_history_is_served(server);
         self.lose_clients(server);
@@ -123,14 +124,14 @@ impl World {
         }
     }
 
-    /// Checks that every txn ever served is on the disks of a quorum.
+    /// Checks that every transaction ever served is on the disks of a quorum.
     pub(super) fn hold_durability(&mut self) {
         let held = self.monitor.durability(self.servers.iter().map(|server| &server.disk));
         self.hold(held);
     }
 
-    /// 42: a server may apply transactions ahead of its disk, but no file claims them until the log
-    /// has them.
+    /// Invariant 42: a server may apply transactions before they are durable, but no other file may
+    /// refer to them until they are durable in the log.
     fn i42_files_stay_behind_the_log(&self, server: usize, file: &str, zxid: Zxid) -> Held {
         let disk = &self.servers[server].disk;
         if disk.durable_last() < zxid && zxid <= self.logged(server) && zxid.counter() != 0 {
@@ -148,7 +149,7 @@ impl World {
         self.now_ms.max(state.disk_full_until_ms) + ms as i64
     }
 
-    /// Carries out the replica's effects in order. False when the process ended meanwhile.
+    /// Carries out the replica's effects in order. Returns false if the process crashed partway.
     fn carry_out(&mut self, server: usize, effects: &Effects) -> bool {
         for (at, effect) in effects.list.iter().enumerate() {
             if let Some(left) = &mut self.servers[server].dies_behind {
@@ -227,7 +228,8 @@ impl World {
         self.note(|| format!("S{} serves={on}", server + 1));
     }
 
-    /// Writes one of the small files. It is durable at once: the contract is "before later effects".
+    /// Writes a metadata file. The write is durable immediately, because the core requires it to
+    /// complete before any later effect.
     fn store(&mut self, server: usize, effect: &Effect) {
         if let Effect::SaveProvenance { provenance, lazily: true } = effect {
             self.hold(self.i42_files_stay_behind_the_log(server, "the floor", provenance.floor));
@@ -245,7 +247,7 @@ impl World {
         }
     }
 
-    /// A configuration is in force at a server.
+    /// Records that a membership has become active on a server.
     fn take_members(&mut self, server: usize, members: &Members, kept: bool) {
         let held = self.monitor.on_members(server, &self.with_first_hosts(members));
         if self.hold(held) {
@@ -282,7 +284,7 @@ impl World {
                 self.hold(held);
                 let received = planted::in_received(&sent);
                 let mut rest = &received[..];
-                // Cut anywhere, as a stream is.
+                // Split the bytes at arbitrary points, as TCP may.
                 while !rest.is_empty() {
                     let whole = rest.len() == 1 || !self.rng.one_in(8);
                     let count = if whole { rest.len() } else { 1 + self.rng.below(rest.len() - 1) };
@@ -408,15 +410,15 @@ impl World {
         self.net.send(&mut self.rng, now_ms, true, from, Packet::Connected);
     }
 
-    /// Makes the blocked packets arrive, as far as the network allows now. They are older than the
-    /// packets that a paused server has not read yet.
+    /// Retries the delivery of blocked packets. They are queued first because they are older than
+    /// any packets that a paused server has not read yet.
     pub(super) fn retransmit(&mut self) {
         for (to, packet) in self.net.take_blocked().into_iter().rev() {
             self.servers[to.server].held.push_front((to, packet));
         }
     }
 
-    /// Something arrives.
+    /// Delivers a packet, or queues it if the receiver is paused or partitioned.
     pub(super) fn deliver(&mut self, to: End, packet: Packet) {
         if let Packet::ToClient(..) | Packet::ClientClosed(..) = packet {
             return self.deliver_to_client(to, packet);
@@ -480,7 +482,7 @@ impl World {
         }
     }
 
-    /// The server's own time: its disk, its timers, its snapshot.
+    /// Runs a server's due work: startup, disk operations, timers and snapshot slices.
     pub(super) fn tick_server(&mut self, server: usize) {
         let now_ms = self.now_ms;
         let state = &mut self.servers[server];
@@ -506,7 +508,7 @@ impl World {
         while self.servers[server].disk.next_ms() <= now_ms {
             let state = &mut self.servers[server];
             if state.disk.fails_next() {
-                // The page cache can no longer be trusted: the process ends.
+                // The page cache cannot be trusted after a failed sync, so the process exits.
                 self.counts.count("failed sync");
                 self.crash(server, Loss::Power);
                 let after_ms = 1 + self.rng.below(1_000) as i64;
@@ -550,7 +552,7 @@ impl World {
         let Some(replica) = &self.servers[server].replica else { return };
         if replica.snapshot_runs() {
             self.step(server, Event::SnapshotSlice { bytes_max: SLICE_BYTES });
-            // The next slice comes with the next ms.
+            // Request the next slice one millisecond later.
             self.servers[server].due_ms = self.now_ms + 1;
         }
     }

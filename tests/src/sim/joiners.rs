@@ -1,4 +1,5 @@
-//! Seeded schedules: three servers become five, and some do not hear that the new list is in force.
+//! Seeded scenarios in which an ensemble grows from three to five servers, and some servers miss
+//! the commit of the reconfig.
 
 use super::disk::Loss;
 use super::{Plan, World, line};
@@ -7,11 +8,11 @@ use super::{Plan, World, line};
 const NEW: [usize; 2] = [3, 4];
 
 impl World {
-    /// The leader and the new members commit a write and crash, and one of the new ones loses its disk. They
-    /// return at random times.
+    /// Crashes the leader and the new members after they commit a write, and wipes one new member's
+    /// disk. The servers restart at random times.
     ///
     /// # Panics
-    /// When the write is lost, or an invariant does not hold.
+    /// Panics if the write is lost or an invariant is violated.
     pub fn joiner_loses_its_disk(seed: u64) -> World {
         let (mut world, leader) = World::old_followers_miss_a_commit(seed);
         assert!(world.answered(0));
@@ -28,11 +29,11 @@ impl World {
         world
     }
 
-    /// A write follows the reconfig at once. Each new member stops hearing the leader at a random time, before
-    /// or after the commit of the reconfig. Then the leader crashes.
+    /// Sends a write immediately after the reconfig and then crashes the leader. Each new member is
+    /// partitioned from the leader at a random time before or after the reconfig commits.
     ///
     /// # Panics
-    /// When the write was served and is lost, or an invariant does not hold.
+    /// Panics if a served write is lost or an invariant is violated.
     pub fn write_follows_a_reconfig(seed: u64) -> World {
         let (mut world, leader) = World::old_followers_miss_a_commit(seed);
         world.create(0, "/kept", 0);
@@ -53,8 +54,8 @@ impl World {
         world
     }
 
-    /// The old followers have the reconfig, will acknowledge it within 200 ms, and hear nothing more of the
-    /// leader. Returns that leader too.
+    /// Sets up an ensemble whose old followers will acknowledge a reconfig within 200 ms but will
+    /// not receive its commit. Returns the simulation and the leader's index.
     fn old_followers_miss_a_commit(seed: u64) -> (World, usize) {
         let plan = Plan { spares: 2, reconfigs: true, wipes: true, ..Plan::quiet(3, 0) };
         let mut world = World::scripted_from(plan, seed);

@@ -1,4 +1,4 @@
-//! The invariants of session expiry: it comes neither too early nor too late, whatever the fault.
+//! Checks that sessions expire neither too early nor too late under any fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +13,18 @@ use super::invariants::{Held, broken};
 
 /// The interval between two checks of the leader's session deadlines, in ms.
 const CHECK_MS: i64 = 100;
-/// How long a sign of life may take to reach the leader when no client is held, in ms.
+/// How long a report of client activity may take to reach the leader when no client is held.
 const REPORT_MS: i64 = 1_500;
 
 #[derive(Debug, Default)]
 pub(super) struct SessionObserver {
-    /// Until when each session's client relies on it, and the server that made it do so.
+    /// For each session, the time until which the client assumes that it is alive, and the server
+    /// whose response caused that assumption.
     trusted: BTreeMap<i64, (i64, usize)>,
     /// When a server last received a frame of each session, on each connection. A late frame on an
     /// abandoned connection does not show that the client pings on its current one.
     heard_ms: BTreeMap<(i64, usize, ConnId), i64>,
-    /// When each session's client last showed a sign of life or waited for a response.
+    /// The last time that each session's client was active or waiting for a response.
     active_ms: BTreeMap<i64, i64>,
     /// The last time that the leader changed, or that a fault could delay a report to it.
     disturbed_ms: i64,
@@ -31,7 +32,7 @@ pub(super) struct SessionObserver {
     next_check_ms: i64,
 }
 
-/// Whether the frames contain anything other than watch events.
+/// Returns whether the frames contain anything other than watch events.
 fn has_response(mut frames: &[u8]) -> bool {
     while let Some((length, rest)) = frames.split_first_chunk() {
         if !rest.starts_with(&xid::NOTIFICATION.to_be_bytes()) {
@@ -43,7 +44,7 @@ fn has_response(mut frames: &[u8]) -> bool {
 }
 
 impl World {
-    /// The session of a connection and its timeout, if the whole ensemble knows that session.
+    /// Returns the ID and timeout of a connection's session, if the session is global.
     fn global_session(&self, server: usize, conn: ConnId) -> Option<(i64, i64)> {
         let replica = self.servers[server].replica.as_ref()?;
         let status = replica.conn_status(conn)?;
@@ -54,14 +55,15 @@ impl World {
         if let Some((session, _)) = self.global_session(server, conn) {
             self.sessions.heard_ms.insert((session, server, conn), self.now_ms);
         }
-        // The request of a local session is a sign of life too, and may upgrade it.
+        // A request on a local session also counts as activity, since it may upgrade the session.
         let replica = self.servers[server].replica.as_ref();
         if let Some(status) = replica.and_then(|replica| replica.conn_status(conn)) {
             self.sessions.active_ms.insert(status.session, self.now_ms);
         }
     }
 
-    /// A server sends `frames` to a client. `later` holds the remaining effects of the step.
+    /// Records that a server sends `frames` to a client. `later` contains the step's remaining
+    /// effects.
     pub(super) fn observe_output(
         &mut self,
         server: usize,
@@ -84,8 +86,8 @@ impl World {
         }
     }
 
-    /// 39: a session lives for two thirds of its timeout after the last response from any read-write
-    /// server. Only then does a client library report that the connection is lost.
+    /// Invariant 39: a session lives for two thirds of its timeout after the last response from any
+    /// read-write server. Only then does a client library report that the connection is lost.
     pub(super) fn i39_answered_sessions_live(&self) -> Held {
         let mut ending = BTreeSet::new();
         for proposed in self.monitor.chain.iter().map(|zxid| &self.monitor.proposed[zxid]) {
@@ -110,7 +112,8 @@ impl World {
         Ok(())
     }
 
-    /// 41: while the leader stays the same, nothing renews the session of a silent client.
+    /// Invariant 41: while the leader stays the same, nothing renews the session of a silent
+    /// client.
     pub(super) fn i41_silent_sessions_expire(&mut self) -> Held {
         let now_ms = self.now_ms;
         for client in self.clients.iter().filter(|client| client.waits() > 0) {
@@ -142,7 +145,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether a fault may keep requests or reports waiting at this time.
+    /// Returns whether a current fault could delay requests or session reports.
     fn delays_reports(&self) -> bool {
         let is_slow = |server: &super::Server| {
             let ends_ms = [

@@ -1,35 +1,35 @@
-//! The events that a client receives from a persistent recursive watch on the whole tree.
+//! Checks the events that a client receives from a persistent recursive watch on the root.
 //!
-//! It must get every change while it is connected, once, in log order, and nothing else. Changes
-//! while it was away are not replayed: a persistent watch reports only new changes.
+//! While connected, the client must receive exactly one event per change, in log order. A
+//! persistent watch does not replay changes that were made while the client was disconnected.
 
 use std::collections::BTreeMap;
 
 use crate::history::record::Touch;
 
-/// A period in which the watch was active: its events, and its range of zxids.
+/// A period during which the watch was continuously active.
 #[derive(Clone, Debug, Default)]
 pub struct Stretch {
     /// The watch covers changes above this zxid.
     pub from: i64,
-    /// Events in the order in which they came.
+    /// The events in order of arrival.
     pub events: Vec<(i64, Touch, String)>,
 }
 
-/// The watch of one client.
+/// The state and received events of one client's persistent watch.
 #[derive(Clone, Debug, Default)]
 pub struct Mirror {
-    /// The watch was set in this session.
+    /// Whether the watch has been set in the current session.
     pub armed: bool,
-    /// The xid of the request that sets it.
+    /// The xid of the pending `addWatch` request.
     pub asked: Option<i32>,
     live: bool,
-    /// All stretches so far, the last one open while the client is connected.
+    /// All periods so far. The last one is still open while the client is connected.
     pub stretches: Vec<Stretch>,
 }
 
 impl Mirror {
-    /// The watch is active from this zxid on.
+    /// Marks the watch as active for changes after `zxid`.
     pub fn arm(&mut self, zxid: i64) {
         self.armed = true;
         self.asked = None;
@@ -39,22 +39,22 @@ impl Mirror {
         }
     }
 
-    /// The connection is gone, and so are the events in flight.
+    /// Ends the current period when the connection is lost, along with any events in flight.
     pub fn detached(&mut self) {
         self.live = false;
         self.asked = None;
     }
 
-    /// The session is over; the received events are kept.
+    /// Removes the watch when the session ends, but keeps the received events.
     pub fn over(&mut self) {
         self.detached();
         self.armed = false;
     }
 
-    /// An event has come.
+    /// Records a watch event.
     ///
     /// # Errors
-    /// When it cannot be one of this watch.
+    /// Fails if this watch could not have produced the event.
     pub fn told(&mut self, zxid: i64, touch: Touch, path: String) -> Result<(), String> {
         if touch == Touch::Children {
             return Err(format!("a recursive watch hears of the children of {path}"));
@@ -64,7 +64,7 @@ impl Mirror {
         }
         match self.stretches.last_mut() {
             Some(stretch) if self.live => stretch.events.push((zxid, touch, path)),
-            // Between the request that sets the watch and its answer.
+            // The server has not confirmed the watch yet.
             _ => return Err(format!("an event at {path} before the watch stands")),
         }
         Ok(())
@@ -73,7 +73,7 @@ impl Mirror {
     /// Compares the received events with the changes of each path.
     ///
     /// # Errors
-    /// An event is missing, doubled, invented or out of order.
+    /// Fails if an event is missing, unexpected or out of order.
     pub fn check(&self, touches: &BTreeMap<String, Vec<(i64, Touch)>>) -> Result<usize, String> {
         let mut count = 0;
         for stretch in &self.stretches {
@@ -91,7 +91,8 @@ impl Mirror {
                 return Err(format!("{:?} came before {:?}", pair[0], pair[1]));
             }
             count += told.len();
-            // The rest of the last txn may have been on its way when the connection went.
+            // Some events of the last transaction may have been in flight when the connection
+            // closed.
             due.sort_unstable();
             told.sort_unstable();
             let extra = told.iter().find(|event| due.binary_search(event).is_err());

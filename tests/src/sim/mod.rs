@@ -1,9 +1,9 @@
-//! A simulated ensemble: replicas, disks, a network and clients in one thread, from one seed.
+//! A deterministic, single-threaded simulation of an ensemble with its disks, network and clients.
 //!
-//! The same `Replica` as in the server, with the bytes that servers exchange. Faults come at random;
-//! the [`invariants`] are checked after every step, and the replies to clients are compared with the
-//! committed log at the end ([`mod@certificate`]). Same seed, same run. No clock, thread or file of
-//! this machine.
+//! The simulator runs the server's real `Replica` and wire formats, and injects random faults. It
+//! checks the [`invariants`] after every step, and compares the clients' replies with the committed
+//! log at the end. It uses no real clocks, threads or files, so a seed always produces the same
+//! run.
 
 pub mod plan;
 mod fingerprint;
@@ -50,13 +50,13 @@ use net::{End, Net, Packet};
 pub use operator::CopyKind;
 pub use plan::{Fault, Plan, Story};
 
-/// Lines of the trace that are kept.
+/// The number of recent trace lines to keep.
 const TRACE_LINES: usize = 400;
 
 /// The longest session timeout that servers grant, in ms.
 const SESSION_MS_MAX: i32 = 20_000;
 
-/// Faults that came, by kind.
+/// The number of times that each fault or notable event occurred, by name.
 #[derive(Clone, Debug, Default)]
 pub struct Counts(pub BTreeMap<&'static str, u64>);
 
@@ -69,7 +69,7 @@ impl Counts {
         *self.0.entry(kind).or_default() += by;
     }
 
-    /// Adds those of another run.
+    /// Adds the counts from another run.
     pub fn add(&mut self, other: &Counts) {
         for (kind, count) in &other.0 {
             *self.0.entry(kind).or_default() += count;
@@ -84,30 +84,31 @@ struct Server {
     serving: bool,
     conns: BTreeMap<u32, usize>,
     next_conn: u32,
-    /// It hears nothing and does nothing until then.
+    /// The time until which the process is suspended.
     paused_until_ms: i64,
     /// Packets that arrived during the pause.
     held: VecDeque<(End, Packet)>,
-    /// Txns that a planted bug keeps out of the log.
+    /// Transactions that a planted bug keeps out of the log.
     withheld: Vec<(Zxid, Vec<u8>)>,
     restart_at_ms: Option<i64>,
-    /// From the signal to stop until the next start.
+    /// The graceful restart in progress, from the stop signal until the next startup.
     restart: Option<restarts::Restart>,
     started_ms: i64,
     boots: u64,
-    /// How far its wall clock is from the others'.
+    /// The offset of the server's wall clock from the simulated time.
     wall_ms: i64,
-    /// When the replica wants a tick.
+    /// The time at which the replica needs its next tick.
     due_ms: i64,
-    /// Its process ends after this number of further effects.
+    /// The number of effects that remain before an injected crash.
     dies_behind: Option<usize>,
     disk_full_until_ms: i64,
     disk_slow_until_ms: i64,
-    /// Its disk does nothing until then; 0 when it works.
+    /// The time until which the disk hangs, or 0 if it is working.
     disk_hangs_until_ms: i64,
-    /// The name in the certificate that it shows instead of its own, and until when.
+    /// The name in the wrong certificate that the server presents, and the time when that fault
+    /// ends.
     wrong_certificate: Option<(String, i64)>,
-    /// It starts without its server lines.
+    /// Whether the server starts without its `server.N` lines.
     is_standalone: bool,
 }
 
@@ -117,7 +118,7 @@ impl Server {
     }
 }
 
-/// The whole simulation.
+/// The complete state of a simulation.
 pub struct World {
     plan: Plan,
     seed: u64,
@@ -126,50 +127,48 @@ pub struct World {
     servers: Vec<Server>,
     clients: Vec<Client>,
     net: Net,
-    /// Clients and servers that do not hear each other.
+    /// The (client, server) pairs that are partitioned from each other.
     apart: BTreeSet<(usize, usize)>,
-    /// Ends of connections that were shown a certificate for another host than that of the other end.
+    /// The endpoints whose peer presented a wrong certificate, with the name in that certificate.
     strangers: BTreeMap<End, String>,
-    /// The ends that have been sent a probe.
+    /// The endpoints that have been sent a probe.
     probed_ends: BTreeSet<End>,
     effects: Effects,
-    /// Checks the invariants.
     pub monitor: Monitor,
-    /// What clients did and saw.
+    /// The recorded client requests and replies.
     pub record: Recorder,
     operator: operator::Operator,
     holds: holds::Holds,
     sessions: leases::SessionObserver,
     next_fault_ms: i64,
     faults_end_ms: i64,
-    /// The last fault has ended.
+    /// Whether the fault phase is over.
     healed: bool,
-    /// Since when all servers serve after that.
+    /// The time since which all servers have been serving after the fault phase.
     whole_since_ms: Option<i64>,
     /// Servers that a rolling restart has yet to restart.
     rolling: VecDeque<usize>,
-    /// When the next of them restarts, whether all serve or not.
+    /// The time of the last step of the rolling restart.
     rolls_at_ms: i64,
-    /// What happened, newest last.
+    /// The most recent trace lines, oldest first.
     pub trace: VecDeque<String>,
-    /// Faults.
     pub counts: Counts,
-    /// Print everything.
+    /// Whether to print the trace and all client events.
     pub verbose: bool,
-    /// Entries of the record that are printed.
+    /// The number of recorded client events that have been printed.
     printed: usize,
-    /// Changes with everything that happens: the same for the same run.
+    /// A hash of all effects so far.
     pub fingerprint: Fingerprint,
     steps: u64,
 }
 
-/// The line of a server, as configurations have it.
+/// Returns the `server.N` configuration line for a server.
 pub fn line(server: usize, observer: bool) -> String {
     let (number, role) = (server + 1, if observer { "observer" } else { "participant" });
     format!("server.{number}=host{number}:2888:3888:{role};0.0.0.0:2181")
 }
 
-/// The members of a plan: those with which it begins.
+/// Returns the initial membership of a plan.
 pub fn members(plan: &Plan) -> Members {
     let mut lines =
         Vec::from_iter((0..plan.voters + plan.observers).map(|n| line(n, n >= plan.voters)));
@@ -182,8 +181,8 @@ pub fn members(plan: &Plan) -> Members {
     Members::parse(&lines.join("\n")).expect("the lines are right")
 }
 
-/// The server list of a server that is in no configuration: the members, and itself. Every second
-/// such server starts as a voter, until it learns the real configuration.
+/// Returns the membership that a joining server is configured with: the members plus itself. Every
+/// second joiner starts as a voter until it learns the active membership.
 fn list_of_joiner(members: &Members, server: usize) -> Members {
     let text = members.with_version(0).text;
     let lines = text.lines().filter(|line| !line.starts_with("version="));
@@ -205,7 +204,8 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
         epoch_txns_max: plan.epoch_txns_max,
         ephemerals_per_txn_max: if plan.in_slices { 1 } else { usize::MAX },
         listed_at_once_max: if plan.in_slices { 1 } else { usize::MAX },
-        // Half of the seeds send the database instead, and more is written meanwhile than is kept.
+        // Half of the seeds send a snapshot instead, and the writes during the transfer overflow
+        // the transaction cache.
         log_sync_permille: (plan.from_log && seed.is_multiple_of(2)).then_some(0),
         session_tag: (server + 1) as u8,
         seed: seed ^ server as u64,
@@ -220,7 +220,7 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
         local_sessions: plan.local_sessions,
         read_only_after_ms: plan.read_only.then_some(2_000),
         reconfig_enabled: plan.reconfigs,
-        // Otherwise only an administrator may change a configuration.
+        // With ACL checks enabled, only an administrator could request a reconfig.
         skip_acl: plan.reconfigs,
         ensemble: Some(EnsembleConfig {
             me: server as i64 + 1,
@@ -244,7 +244,7 @@ fn client(plan: &Plan, number: usize) -> Client {
     let habit = match number {
         _ if plan.is_witnessed() => Habit::Appends,
         _ if plan.mirrors && number == last && last > 0 => Habit::Mirrors,
-        // There is always one that writes.
+        // Client 0 always writes.
         _ if number > 0 && number <= plan.readers => Habit::Reads,
         _ => Habit::All,
     };
@@ -261,7 +261,7 @@ fn client(plan: &Plan, number: usize) -> Client {
 }
 
 impl World {
-    /// Servers that are about to start, on empty disks.
+    /// Creates a simulation whose servers are about to start on empty disks.
     pub fn new(plan: Plan, seed: u64) -> World {
         let clients = (0..plan.clients).map(|number| client(&plan, number));
         let server = |number| Server {
@@ -324,18 +324,18 @@ impl World {
         }
     }
 
-    /// The disk of each server that serves, with the newest zxid that it has applied.
+    /// Returns the disk and last applied zxid of each server that is serving.
     pub fn serving_disks(&self) -> impl Iterator<Item = (&Disk, Zxid)> {
         let serving = self.servers.iter().filter(|server| server.serving);
         serving.filter_map(|it| Some((&it.disk, it.replica.as_ref()?.tree().last_zxid())))
     }
 
-    /// Simulated time, in ms.
+    /// Returns the current simulated time.
     pub fn now_ms(&self) -> i64 {
         self.now_ms
     }
 
-    /// Steps of replicas.
+    /// Returns the total number of events that the replicas have handled.
     pub fn steps(&self) -> u64 {
         self.steps
     }
@@ -355,7 +355,7 @@ impl World {
         self.trace.push_back(line);
     }
 
-    /// Ends the run when something does not hold.
+    /// Unwraps the result of an invariant check, and fails the run on a violation.
     fn hold<T>(&self, held: Result<T, Broken>) -> T {
         match held {
             Ok(value) => value,
@@ -369,7 +369,7 @@ impl World {
         panic!("{name}: seed {seed}, step {step}, at {now_ms} ms: {text}");
     }
 
-    /// The next ms at which something happens.
+    /// Returns the time of the next scheduled event.
     fn next_ms(&self) -> i64 {
         let mut at = self.net.next_ms().min(self.next_fault_ms);
         for server in &self.servers {
@@ -395,7 +395,8 @@ impl World {
         at.max(self.now_ms + 1)
     }
 
-    /// Goes to the next thing that happens, but not beyond `until_ms`.
+    /// Advances the clock to the next event, but not beyond `until_ms`, and runs everything that is
+    /// due.
     pub fn advance(&mut self, until_ms: i64) {
         self.now_ms = self.next_ms().min(until_ms);
         self.record.now_ms = self.now_ms;
@@ -428,7 +429,7 @@ impl World {
 
     /// Prints the clients' requests and replies since the last call.
     fn print_record(&mut self) {
-        // An expiry may have been taken back.
+        // The record shrinks when an expiry reported by a deposed leader is discarded.
         self.printed = self.printed.min(self.record.entries.len());
         for entry in &self.record.entries[self.printed..] {
             println!("{:>8}   {:x?}", entry.at_ms, entry.event);
@@ -436,7 +437,7 @@ impl World {
         self.printed = self.record.entries.len();
     }
 
-    /// Lets `ms` pass, without faults.
+    /// Runs the simulation for `ms` without injecting new faults.
     pub fn pass(&mut self, ms: i64) {
         let until_ms = self.now_ms + ms;
         while self.now_ms < until_ms {
@@ -444,7 +445,7 @@ impl World {
         }
     }
 
-    /// Lets time pass until a condition holds. False when it does not within `ms`.
+    /// Runs the simulation until a condition is true. Returns false if that takes longer than `ms`.
     pub fn pass_until(&mut self, ms: i64, mut so: impl FnMut(&World) -> bool) -> bool {
         let until_ms = self.now_ms + ms;
         while !so(self) {

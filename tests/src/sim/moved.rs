@@ -1,22 +1,24 @@
-//! Scripted schedules: a client leaves a connection with a write in flight, and goes on elsewhere.
+//! Scenarios in which a client abandons a connection with a write in flight and resumes its session
+//! on another server.
 
 use super::disk::Loss;
 use super::{Story, World};
 use crate::history::Request;
 
 impl World {
-    /// The held connection's server is cut off until a later epoch. If `is_unlogged`, a leader in between
-    /// has taken the client, and has logged no resume.
+    /// Moves a client while the server that holds its connection is partitioned until a later
+    /// epoch. If `is_unlogged` is set, an intermediate leader accepts the client without logging
+    /// the resume.
     ///
     /// # Panics
-    /// When an invariant does not hold.
+    /// Panics if an invariant is violated.
     pub fn client_moves_unseen(is_unlogged: bool) -> World {
         let mut world = World::scripted_with(|plan| {
             (plan.clients, plan.timeout_ms, plan.hold_ms) = (2, 20_000, 6_000);
         });
         let (leader, held) = (world.leader(), world.followers()[0]);
         world.attach(0, held);
-        // A hold ends with its last connection.
+        // A second client keeps the hold going, since a hold ends when its last connection closes.
         world.attach(1, held);
         world.pass(500);
         world.isolate(held);
@@ -37,11 +39,12 @@ impl World {
         world
     }
 
-    /// The only voter runs standalone while its observer holds a connection. That client resumes there, and makes
-    /// `writes`. The voter's next start as a member ends after `effects`, and it starts once more.
+    /// Runs the only voter standalone while its observer holds a connection. The client resumes on
+    /// the voter and sends `writes` writes. The voter then restarts as a member, crashes after
+    /// `effects` effects, and restarts again.
     ///
     /// # Panics
-    /// When an invariant does not hold.
+    /// Panics if an invariant is violated.
     pub fn client_moves_to_standalone(writes: usize, effects: usize) -> World {
         let mut world = World::scripted_with(|plan| {
             (plan.voters, plan.observers, plan.clients, plan.story) = (1, 1, 1, Story::Forks);
@@ -69,12 +72,12 @@ impl World {
         world
     }
 
-    /// `late` reaches the leader after the client has resumed, at a server whose disk then stalls. There the
-    /// client syncs, reads what another one has written since, and sends `next` with the same xid. If `in_slices`,
-    /// its session ends in several txns.
+    /// Delays the request `late` until its client has resumed on a server whose disk then stalls.
+    /// The client syncs, reads another client's newer write, and sends `next` with the same xid as
+    /// `late`. If `in_slices` is set, closing the session takes several transactions.
     ///
     /// # Panics
-    /// When an invariant does not hold.
+    /// Panics if an invariant is violated.
     pub fn late_write_meets_a_sync(late: &Request, next: &Request, in_slices: bool) -> World {
         let mut world = World::scripted_with(|plan| {
             (plan.clients, plan.restless, plan.in_slices) = (2, true, in_slices);

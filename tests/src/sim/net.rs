@@ -1,8 +1,8 @@
-//! The network: connections, packets in flight, and partitions.
+//! Simulates network connections, packet delays and partitions.
 //!
-//! A connection keeps its order; nothing is ordered between two of them. Partitions are silent: no
-//! data, close or refusal crosses them. As with TCP, blocked packets arrive late if the partition
-//! heals while the connection still exists.
+//! Packets are ordered within a connection but not across connections. A partition silently blocks
+//! data, closes and refusals. As with TCP, blocked packets arrive late if the partition heals while
+//! the connection still exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use zk_core::{PeerId, Port};
 
 use crate::rng::Rng;
 
-/// One end of a connection between servers, or of a client's.
+/// One endpoint of a peer or client connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct End {
     pub server: usize,
@@ -33,7 +33,7 @@ pub enum Packet {
     Redial(DialAttempt),
     ToServer(u32, Vec<u8>),
     Gone(u32),
-    /// A server holds back the requests of a client's connection.
+    /// The server is not reading from a client connection because of backpressure.
     Unread(u32),
     ToClient(usize, u32, Vec<u8>),
     ClientClosed(usize, u32),
@@ -48,37 +48,38 @@ pub struct DialAttempt {
     pub retries: usize,
 }
 
-/// The network.
+/// The state of the simulated network.
 #[derive(Debug)]
 pub struct Net {
-    /// Packets in flight: (arrival time, order) to (receiver, packet).
+    /// The packets in flight and their receivers, keyed by arrival time and sequence number.
     flying: BTreeMap<(i64, u64), (End, Packet)>,
     order: u64,
     pub links: BTreeMap<End, End>,
-    /// The port that a connection goes to, by both of its ends.
+    /// The destination port of each connection, stored under both endpoints.
     pub ports: BTreeMap<End, Port>,
-    /// The time of the last packet in each direction: streams keep their order.
+    /// The arrival time of the latest packet for each endpoint, which keeps streams in order.
     last: BTreeMap<End, i64>,
     /// Blocked directions: (sender, receiver).
     pub cut: BTreeSet<(usize, usize)>,
-    /// Ports behind a firewall that drops connection requests. Established connections keep working.
+    /// Ports behind a firewall that drops connection requests. Established connections keep
+    /// working.
     pub firewalled: Vec<(usize, Port)>,
     /// Hosts without power. They do not even refuse connections.
     pub powered_off: BTreeSet<usize>,
     /// Packets that wait for a partition to heal or for a host to boot, by receiver.
     blocked: BTreeMap<End, Vec<Packet>>,
-    /// Ends whose connection request has no answer yet.
+    /// The endpoints whose connection request has not been answered yet.
     pub dialing: BTreeSet<End>,
-    /// Ends that lost bytes.
+    /// The endpoints that have lost data and can no longer receive anything from their peer.
     pub deaf: BTreeSet<End>,
-    /// Ends that will be notified that all their output is sent.
+    /// The endpoints with a pending `Drained` notification.
     draining: BTreeSet<End>,
     next_accepted: u64,
     late_one_in: usize,
 }
 
 impl Net {
-    /// A network without faults.
+    /// Creates a network in which one in `late_one_in` packets is delayed.
     pub fn new(late_one_in: usize) -> Net {
         Net {
             flying: BTreeMap::new(),
@@ -98,12 +99,12 @@ impl Net {
         }
     }
 
-    /// When the next packet arrives.
+    /// Returns when the next packet arrives, or `i64::MAX` if none is in flight.
     pub fn next_ms(&self) -> i64 {
         self.flying.first_key_value().map_or(i64::MAX, |((at, _), _)| *at)
     }
 
-    /// The next packet that has arrived.
+    /// Removes and returns the next packet that is due by `now_ms`.
     pub fn pop(&mut self, now_ms: i64) -> Option<(End, Packet)> {
         let entry = self.flying.first_entry()?;
         if entry.key().0 > now_ms {
@@ -128,31 +129,31 @@ impl Net {
         self.put(at, to, packet);
     }
 
-    /// Nothing that is streamed to this end from now on arrives before that time.
+    /// Delays all further stream packets for an endpoint until at least `until_ms`.
     pub fn hold(&mut self, to: End, until_ms: i64) {
         let last = self.last.entry(to).or_insert(0);
         *last = until_ms.max(*last);
     }
 
-    /// Something arrives at that time.
+    /// Schedules a packet to arrive at an exact time.
     pub fn put(&mut self, at: i64, to: End, packet: Packet) {
         self.order += 1;
         self.flying.insert((at, self.order), (to, packet));
     }
 
-    /// Notifies an end that all its output is sent.
+    /// Notifies an endpoint that all of its output has been sent.
     pub fn drained(&mut self, now_ms: i64, to: End) {
         if self.draining.insert(to) {
             self.put(now_ms + 1, to, Packet::Drained);
         }
     }
 
-    /// Whether `to` hears `from`.
+    /// Returns whether packets from `from` can reach `to`.
     pub fn hears(&self, from: usize, to: usize) -> bool {
         !self.cut.contains(&(from, to))
     }
 
-    /// Whether a connection request from `from` gets an answer, which may be a refusal.
+    /// Returns whether a connection request from `from` gets an answer, which may be a refusal.
     pub fn answers_dial(&self, from: usize, to: usize, port: Port) -> bool {
         self.hears(from, to)
             && self.hears(to, from)
@@ -160,7 +161,8 @@ impl Net {
             && !self.firewalled.contains(&(to, port))
     }
 
-    /// Returns a packet for a server's connection if it arrives now, and otherwise keeps it for later.
+    /// Returns a packet for a server's connection if it arrives now, and otherwise keeps it for
+    /// later.
     pub fn pass_or_block(&mut self, to: End, packet: Packet) -> Option<Packet> {
         if !matches!(packet, Packet::Bytes(_) | Packet::RemoteClosed) {
             return Some(packet);
@@ -183,7 +185,7 @@ impl Net {
         blocked.flat_map(|(to, packets)| packets.into_iter().map(move |it| (to, it))).collect()
     }
 
-    /// Makes a connection; returns its other end.
+    /// Opens a connection and returns the accepting endpoint.
     pub fn connect(&mut self, from: End, to: usize, boot: u64, port: Port) -> End {
         self.next_accepted += 1;
         let other = End { server: to, boot, peer: PeerId(self.next_accepted) };
@@ -194,14 +196,14 @@ impl Net {
         other
     }
 
-    /// Connections of a server's process.
+    /// Returns the local and remote endpoints of all connections of a server process.
     pub fn links_of(&self, server: usize, boot: u64) -> Vec<(End, End)> {
         let ends = self.links.iter();
         let ends = ends.filter(|(end, _)| end.server == server && end.boot == boot);
         ends.map(|(end, other)| (*end, *other)).collect()
     }
 
-    /// Forgets an end of a connection.
+    /// Removes the state of a closed endpoint.
     pub fn forget(&mut self, end: End) {
         self.links.remove(&end);
         self.ports.remove(&end);

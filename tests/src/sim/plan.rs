@@ -1,5 +1,5 @@
-//! What a run is made of. Each seed draws its own ensemble, workload and subset of faults: a fault
-//! that never stops hides those that need a quiet moment.
+//! Derives the ensemble, workload and fault kinds of a run from its seed. Each run uses only a
+//! subset of the faults, because constant faults would hide bugs that need a quiet period.
 
 use zk_core::LocalSessions;
 
@@ -8,35 +8,35 @@ use crate::rng::Rng;
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// A process ends; the page cache stays.
+    /// A process crashes, but the page cache survives.
     Crash,
-    /// A process ends between two effects of one step.
+    /// A process crashes between two effects of one step.
     CrashMidStep,
-    /// A machine loses power: what is not synced may be lost, torn or there.
+    /// A machine loses power. Unsynced writes may be lost, torn or intact.
     Power,
     /// All machines lose power at once.
     PowerAll,
-    /// The newest leader's process ends.
+    /// The newest leader crashes.
     CrashLeader,
-    /// A leader's process ends while it sends its database, or right after.
+    /// A leader crashes during or right after a snapshot transfer.
     CrashInSnap,
     /// Some members restart one after the other.
     Rolling,
-    /// Two servers do not hear each other.
+    /// Traffic between two servers is blocked in both directions.
     Cut,
-    /// One of them does not hear the other.
+    /// Traffic between two servers is blocked in one direction.
     CutOneWay,
-    /// One server receives nothing, or nothing that it sends arrives.
+    /// A server's incoming traffic, outgoing traffic or both are blocked.
     Isolate,
-    /// The newest leader and the others do not hear each other; some clients stay with it.
+    /// The newest leader is partitioned from the other servers, possibly along with some clients.
     IsolateLeader,
-    /// The ensemble falls into two halves.
+    /// The ensemble is partitioned into two sides.
     Halves,
-    /// The network is whole again.
+    /// All partitions heal.
     Mend,
     /// A connection between servers breaks.
     Reset,
-    /// It breaks, and one of the two does not notice: a second one comes beside it.
+    /// A connection between servers breaks, but only one side notices and reconnects.
     HalfOpen,
     /// A server is paused.
     Pause,
@@ -44,7 +44,7 @@ pub enum Fault {
     Hangup,
     /// A disk is slow for a while.
     SlowDisk,
-    /// A sync fails, and the process ends.
+    /// A disk sync fails, and the process exits.
     FailedSync,
     /// A disk is full for a while.
     FullDisk,
@@ -54,43 +54,44 @@ pub enum Fault {
     ClockJump,
     /// A server loses its disk.
     Wipe,
-    /// A client asks for another configuration: servers join, leave, or change their role.
+    /// A client requests a reconfig that adds or removes servers, or changes their roles.
     Reconfig,
-    /// A disk does nothing for longer than the longest session lives, then goes on.
+    /// A disk hangs for longer than the maximum session timeout and then resumes.
     HungDisk,
-    /// A disk refuses some of what is asked of it, once or for a while.
+    /// Some disk operations fail, either once or for a while.
     Refusal,
-    /// A disk has no free space for the next database that its server receives, for a while.
+    /// The disks temporarily lack the space for a snapshot from the leader.
     NoRoom,
-    /// The next log that is cut has a damaged record.
+    /// The next log truncation encounters a damaged record.
     DamagedCut,
-    /// A server shows the certificate of another one, or a client's, for a while.
+    /// A server temporarily presents another server's or a client's certificate.
     WrongCertificate,
-    /// The list is edited in the files, and members restart or reload in any order.
+    /// The membership is edited in the configuration files, and members restart or reload in any
+    /// order.
     EditList,
-    /// The operator asks for another list or another leader.
+    /// The operator requests a membership change or a leader change.
     Order,
-    /// The files of one server, or of most, are damaged.
+    /// The data files of one server or of a majority are damaged.
     Damage,
-    /// A member is started without its server lines.
+    /// A member is started without its `server.N` lines.
     Standalone,
-    /// One server, a quorum or all go back to a disk image or a backup.
+    /// One server, a quorum or all servers are restored from a disk image or a backup.
     Restore,
     /// The ensemble is recovered from one server's data.
     Recover,
     /// A server starts without its log.
     LostLog,
-    /// A server's tree changes without a txn.
+    /// A server's tree changes without a transaction.
     WrongTree,
-    /// A server stops in order, and hands its connections to the next process.
+    /// A server restarts gracefully and hands its connections to the new process.
     Restart,
-    /// The newest leader does so.
+    /// The newest leader restarts gracefully.
     RestartLeader,
     /// A learner's connection to its leader breaks.
     Flap,
-    /// A client gives its connection up, and its server does not notice.
+    /// A client abandons its connection without the server noticing.
     Abandon,
-    /// While another list is proposed, one of its voters gets a file in which it has no vote.
+    /// A voter in a proposed membership is made an observer in its own configuration file.
     EditInOrder,
     /// One peer port of a server silently drops new connections.
     Firewall,
@@ -100,21 +101,21 @@ pub enum Fault {
     CopyDisk,
 }
 
-/// What the operator does in a run.
+/// The category of operator actions in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Story {
-    /// Nothing.
+    /// The operator does not intervene.
     None,
-    /// Lists change, and files are damaged.
+    /// The membership changes, and files are damaged.
     Changes,
-    /// The same, and histories fork.
+    /// Histories diverge, in addition to the membership changes and file damage.
     Forks,
-    /// One tree becomes false.
+    /// One server's tree is corrupted.
     FalseTree,
 }
 
 impl Fault {
-    /// Every kind.
+    /// All fault kinds. Their order determines the plan that each seed produces.
     pub const ALL: [Fault; 45] = [
         Fault::Crash,
         Fault::CrashMidStep,
@@ -163,20 +164,20 @@ impl Fault {
         Fault::CopyDisk,
     ];
 
-    /// The kinds that a [`Story`] is made of.
+    /// The fault kinds from which operator actions are chosen.
     const OF_OPERATORS: &[Fault] =
         Fault::ALL.split_at(KINDS_WITHOUT_HOLDS).0.split_at(MACHINE_KINDS).1;
 
-    /// The kinds that are aimed at held clients.
+    /// The fault kinds that exercise held clients.
     const OF_HOLDS: &[Fault] = &[Fault::Restart, Fault::RestartLeader, Fault::Flap, Fault::Abandon];
 
-    /// Whether the operator causes it.
+    /// Returns whether this fault is an operator action.
     pub fn is_of_operator(self) -> bool {
         matches!(self, Fault::EditInOrder | Fault::MoveHost | Fault::CopyDisk)
             || Fault::OF_OPERATORS.contains(&self)
     }
 
-    /// For reports.
+    /// Returns the name used in reports.
     pub fn name(self) -> &'static str {
         match self {
             Fault::Crash => "crash",
@@ -228,79 +229,83 @@ impl Fault {
     }
 }
 
-/// What a run is made of.
+/// The ensemble, workload and faults of one simulation run.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub voters: usize,
     pub observers: usize,
-    /// Servers that the first configuration does not name; they join by a reconfig, if at all.
+    /// The number of servers outside the initial membership, which may join later.
     pub spares: usize,
-    /// The ensemble may be changed by its clients.
+    /// Whether clients may reconfigure the ensemble.
     pub reconfigs: bool,
-    /// Learners are brought up from the log on disk.
+    /// Whether the transaction cache is so small that learners catch up from the log on disk.
     pub from_log: bool,
-    /// Servers apply nothing ahead of their disks, as if they had reached the limit for that.
+    /// Whether servers wait for their own disk before applying a transaction, as they do at the
+    /// apply-ahead limit.
     pub waits_for_disk: bool,
-    /// The approximate number of txns after which the next epoch begins.
+    /// The approximate number of transactions after which the next epoch begins.
     pub epoch_txns_max: u32,
-    /// A session with two ephemerals ends in several txns, and two children are listed in slices.
+    /// Whether ephemeral znodes are deleted, and children are listed, only one at a time.
     pub in_slices: bool,
-    /// Voters are grouped by threes, and a quorum is a majority of groups.
+    /// Whether voters are grouped in pairs, with a majority of groups forming a quorum.
     pub groups: bool,
     pub clients: usize,
-    /// The last of them keeps a copy of the tree by watches.
+    /// Whether the last client mirrors the tree using a persistent watch.
     pub mirrors: bool,
-    /// How many of them only read and sync.
+    /// The number of clients that send only reads and syncs.
     pub readers: usize,
-    /// Requests that a client has under way at most.
+    /// The maximum number of outstanding requests per client.
     pub pipeline: usize,
-    /// Mean pause between two requests of a client, in ms.
+    /// The mean delay between a client's requests.
     pub think_ms: usize,
-    /// Session timeout that clients ask for, in ms.
+    /// The session timeout that clients request.
     pub timeout_ms: i32,
-    /// Simulated time of the part with faults, in ms.
+    /// The duration of the fault phase.
     pub faults_ms: i64,
-    /// How often a fault comes, mean in ms; 0 for never.
+    /// The mean interval between faults, or 0 to disable faults.
     pub fault_every_ms: usize,
-    /// The kinds that come.
+    /// The fault kinds to inject. Repeating a kind makes it more likely.
     pub faults: Vec<Fault>,
     /// One packet in N is late by up to 80 ms.
     pub late_one_in: usize,
-    /// Txns after which servers take snapshots.
+    /// The number of transactions between snapshots.
     pub snapshot_txns: u32,
-    /// A member may lose its disk; then empty disks ask before they vote.
+    /// Whether members may lose their disks. If so, an empty server consults its peers before it
+    /// votes.
     pub wipes: bool,
     /// Whether new sessions are local.
     pub local_sessions: LocalSessions,
-    /// A server without a leader serves reads, and every second client accepts that.
+    /// Whether a server without a leader serves reads. Every second client accepts such a server.
     pub read_only: bool,
-    /// Every second client waits for ever: it never times out or closes a connection by itself.
+    /// Whether every second client waits indefinitely and never disconnects on its own.
     pub patient: bool,
-    /// Clients often leave with writes in flight. Some then begin their xids again, as kazoo does; the
-    /// others send before their handshake is answered. All read their replies late at times.
+    /// Whether clients often reconnect with writes in flight and sometimes read replies slowly.
+    /// Some restart their xids, as kazoo does, and others send requests before the handshake
+    /// completes.
     pub restless: bool,
-    /// Servers connect by TLS and have to show certificates for their hosts.
+    /// Whether servers use quorum TLS with host name verification.
     pub certified: bool,
-    /// What the operator does.
     pub story: Story,
-    /// `agent.holdMs`.
+    /// The value of `agent.holdMs`.
     pub hold_ms: i64,
-    /// Txns name their author. Their length changes a run, so the seeds of fixed tests have none.
+    /// Whether transactions record their author. Regression seeds disable this, because longer
+    /// transactions would change their runs.
     pub logs_authors: bool,
-    /// Servers for which that is 0. As leaders they log no resumes, like those of other versions.
+    /// The servers with `agent.holdMs=0`. Like other server versions, they do not log session
+    /// resumes when they lead.
     pub never_hold: Vec<usize>,
 }
 
 /// The first N kinds of faults are drawn from a seed's first random stream. Later kinds have a
 /// stream of their own, so that adding a kind does not change the runs that do not use it.
 const FIRST_KINDS: usize = 24;
-/// The kinds before those of operators.
+/// The number of fault kinds that precede the operator actions in `Fault::ALL`.
 const MACHINE_KINDS: usize = 29;
-/// The kinds before those that are aimed at held clients.
+/// The number of fault kinds that precede the hold-related faults in `Fault::ALL`.
 const KINDS_WITHOUT_HOLDS: usize = 37;
 
 impl Plan {
-    /// The plan of a seed.
+    /// Derives a plan from a seed.
     pub fn of(seed: u64) -> Plan {
         let mut plan = match Rng::new(seed ^ 0x4e1d).one_in(8) {
             true => Plan::held_clients(seed),
@@ -312,7 +317,8 @@ impl Plan {
         Plan { logs_authors: seed % 5 == 3, ..plan.with_other_hosts(seed) }
     }
 
-    /// In some runs disks are copied. Hosts also move, unless other faults write their first addresses.
+    /// Adds copied disks to some runs. Also adds host moves, unless other faults would restore the
+    /// original addresses.
     pub fn with_other_hosts(mut self, seed: u64) -> Plan {
         if !self.certified && !self.is_witnessed() && Rng::new(seed ^ 0xc0b1).one_in(3) {
             self.faults.push(Fault::CopyDisk);
@@ -323,7 +329,7 @@ impl Plan {
         self
     }
 
-    /// In every third run with changing lists, the operator also edits files while an order is pending.
+    /// Adds file edits during pending reconfigs to a third of the runs with membership changes.
     fn with_edits_in_orders(mut self, seed: u64) -> Plan {
         let changes_lists = matches!(self.story, Story::Changes | Story::Forks);
         if changes_lists && Rng::new(seed ^ 0xed17).one_in(3) {
@@ -332,7 +338,7 @@ impl Plan {
         self
     }
 
-    /// Busy clients whose servers lose their leader all the time, mostly for a moment.
+    /// Returns a plan with busy clients whose servers lose their leader often, but usually briefly.
     pub fn held_clients(seed: u64) -> Plan {
         let mut rng = Rng::new(seed ^ 0x4e1e);
         let mut faults = vec![Fault::Flap, Fault::Abandon, Fault::Mend];
@@ -358,7 +364,7 @@ impl Plan {
         }
     }
 
-    /// Lets servers hold their clients, in seven of eight runs, and adds faults that make them do so.
+    /// Enables holds in seven out of eight runs, and adds faults that trigger them.
     pub fn with_holds(mut self, seed: u64) -> Plan {
         let mut rng = Rng::new(seed ^ 0x401d);
         self.hold_ms = *rng.pick(&[0, 500, 3_000, 3_000, 3_000, 3_000, 3_000, 60_000]);
@@ -369,7 +375,7 @@ impl Plan {
         self
     }
 
-    /// Every second seed has an operator.
+    /// Returns a plan with holds disabled. Half of the seeds include operator actions.
     pub fn without_holds(seed: u64) -> Plan {
         let (mut plan, mut rng) = (Plan::without_operator(seed), Rng::new(seed ^ 0x0be7));
         let (story, kinds) = match rng.below(16) {
@@ -391,7 +397,8 @@ impl Plan {
             plan.faults.retain(|fault| !matches!(fault, Fault::Reconfig | Fault::Wipe));
             (plan.mirrors, plan.read_only, plan.think_ms) = (false, false, plan.think_ms.max(150));
         }
-        // Most jobs begin in a whole ensemble, which a cut network never is.
+        // Most operator actions need a healthy ensemble, so thin out the other faults and heal
+        // partitions more often.
         plan.faults.retain(|_| rng.one_in(2));
         let weight = 1 + plan.faults.len() / 4;
         let chosen =
@@ -400,12 +407,14 @@ impl Plan {
         plan
     }
 
-    /// Whether the run is verified by its znodes, because a zxid does not name one state.
+    /// Returns whether the run must be verified by comparing znodes, because its zxids are
+    /// ambiguous.
     pub fn is_witnessed(&self) -> bool {
         matches!(self.story, Story::Forks | Story::FalseTree)
     }
 
-    /// Three servers mostly, up to seven, and up to two observers.
+    /// Returns a plan without operator actions. It has up to seven voters, most often three, and up
+    /// to two observers.
     pub fn without_operator(seed: u64) -> Plan {
         let mut rng = Rng::new(seed ^ 0x5eed);
         let voters = *rng.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]);
@@ -419,7 +428,7 @@ impl Plan {
         let certified = apart.one_in(3);
         let observers = if voters < 6 { *rng.pick(&[0, 0, 0, 1, 2]) } else { 0 };
         let groups = voters >= 5 && rng.one_in(4);
-        // Hierarchical quorums cannot be changed in steps.
+        // Hierarchical quorums do not support incremental reconfigs.
         let reconfigs = !groups && faults.contains(&Fault::Reconfig);
         let clients = 1 + rng.below(5);
         Plan {
@@ -452,7 +461,7 @@ impl Plan {
             },
             read_only: rng.one_in(3),
             patient,
-            // A server that is in no configuration yet has no host there.
+            // A joining server has no host in the membership to verify its certificate against.
             certified: certified && !reconfigs,
             story: Story::None,
             hold_ms: 0,
@@ -461,12 +470,13 @@ impl Plan {
         }
     }
 
-    /// All servers, the spares included.
+    /// Returns the total number of servers, including spares.
     pub fn servers(&self) -> usize {
         self.voters + self.observers + self.spares
     }
 
-    /// Three servers whose leader is often cut off, while their clients often connect again.
+    /// Returns a plan with three servers, frequent leader partitions and frequent client
+    /// reconnects.
     pub fn deposed_leaders() -> Plan {
         Plan {
             faults: [&[Fault::IsolateLeader, Fault::Mend][..], &[Fault::Hangup; 3]].concat(),
@@ -479,7 +489,7 @@ impl Plan {
         }
     }
 
-    /// A quiet ensemble: what a scripted schedule begins with.
+    /// Returns a plan without faults, which is the starting point for scripted scenarios.
     pub fn quiet(voters: usize, observers: usize) -> Plan {
         Plan {
             voters,

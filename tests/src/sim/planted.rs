@@ -1,5 +1,5 @@
-//! The known bugs that the simulator plants outside the core: it falsifies what a server is given,
-//! writes or sends. Without the feature `bugs` none of this has an effect.
+//! Plants known bugs outside the core by tampering with a server's input, disk writes and output.
+//! This module has no effect without the `bugs` feature.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ use zk_wire::{Op, Zxid, frame};
 use super::World;
 use super::disk::{Disk, Done, Work};
 
-/// Falsifies what a replica starts with.
+/// Tampers with a replica's initial configuration and clock.
 pub(super) fn at_start(config: &mut Config, now: &mut Now) {
     if bugs::on(Bug::SessionReused) {
         now.wall_ms = 1;
@@ -22,7 +22,7 @@ pub(super) fn at_start(config: &mut Config, now: &mut Now) {
     }
 }
 
-/// Falsifies the last zxid that a client has seen, in its setWatches.
+/// Tampers with the last seen zxid in a client's `setWatches` request.
 pub(super) fn in_request(frame: &mut [u8]) {
     let op = frame.get(4..).and_then(|rest| rest.first_chunk()).map(|op| i32::from_be_bytes(*op));
     let sets_watches = matches!(op.map(Op), Some(Op::SET_WATCHES | Op::SET_WATCHES2));
@@ -47,7 +47,7 @@ pub(super) fn in_replies(frames: &[u8]) -> Vec<u8> {
     list.concat()
 }
 
-/// The whole packets at the front of `bytes`, each with its type, and the remaining bytes.
+/// Splits `bytes` into complete packets, each with its type, and the remaining bytes.
 fn split(mut bytes: &[u8]) -> (Vec<(i32, &[u8])>, &[u8]) {
     let mut list = Vec::new();
     while let Ok(Some((packet, length))) = Packet::cut(bytes) {
@@ -57,7 +57,7 @@ fn split(mut bytes: &[u8]) -> (Vec<(i32, &[u8])>, &[u8]) {
     (list, bytes)
 }
 
-/// Lets `change` edit the packets, if one of these bugs is on.
+/// Applies `change` to the packets if any of the `planted` bugs is enabled.
 fn edit<'a>(
     bytes: &'a [u8],
     planted: &[Bug],
@@ -71,7 +71,7 @@ fn edit<'a>(
     list.iter().flat_map(|(_, packet)| *packet).chain(rest).copied().collect()
 }
 
-/// Falsifies the packets that a server sends.
+/// Tampers with the packets that a server sends.
 pub(super) fn in_sent<'a>(bytes: &'a [u8], serving: bool, disk: &Disk) -> Cow<'a, [u8]> {
     let acknowledges = bytes.starts_with(&kind::ACK.to_be_bytes());
     if bugs::on(Bug::Zk4685) && acknowledges && !serving && disk.durable_last().counter() > 0 {
@@ -91,7 +91,7 @@ pub(super) fn in_sent<'a>(bytes: &'a [u8], serving: bool, disk: &Disk) -> Cow<'a
     })
 }
 
-/// Removes the packets that the receiver ignores.
+/// Drops the packets that a planted bug makes the receiver ignore.
 pub(super) fn in_received(bytes: &[u8]) -> Cow<'_, [u8]> {
     edit(bytes, &[Bug::RequestDropped, Bug::Zk4394], |list| {
         let starts_serving = list.first().is_some_and(|(kind, _)| *kind == kind::UPTODATE);
@@ -105,7 +105,8 @@ pub(super) fn in_received(bytes: &[u8]) -> Cow<'_, [u8]> {
 }
 
 impl World {
-    /// Whether a txn of the leader's history stays out of the log, although it is reported as durable.
+    /// Reports a transaction received during synchronization as durable without logging it, if a
+    /// matching bug is enabled. Returns whether the transaction was withheld.
     pub(super) fn withhold(&mut self, server: usize, zxid: Zxid, txn: &[u8]) -> bool {
         let planted = [Bug::Zk4643, Bug::Zk4646, Bug::Zk4785].into_iter().any(bugs::on);
         let state = &mut self.servers[server];
@@ -117,7 +118,7 @@ impl World {
         true
     }
 
-    /// Logs the withheld txns, if `bug` is the one that is on.
+    /// Logs the withheld transactions if `bug` is enabled.
     pub(super) fn release_withheld(&mut self, server: usize, bug: Bug) {
         if bugs::on(bug) {
             for (zxid, txn) in std::mem::take(&mut self.servers[server].withheld) {
@@ -126,7 +127,8 @@ impl World {
         }
     }
 
-    /// Reports the disk's next work as done without doing it.
+    /// Reports the next disk operation as complete without executing it, if a matching bug is
+    /// enabled.
     pub(super) fn skip_disk_work(&mut self, server: usize) -> Option<Done> {
         let state = &mut self.servers[server];
         let serving = state.serving;

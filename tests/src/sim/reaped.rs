@@ -1,8 +1,8 @@
-//! Containers and TTL znodes that the ensemble deletes by itself: only these, never while they have
-//! children, and never before their time.
+//! Checks the automatic deletion of container and TTL znodes. The ensemble must not reap any other
+//! znode, a znode with children, or a znode whose TTL has not elapsed.
 //!
-//! The time is that of the leaders that made the txns, whose clocks jump. A leader that deletes must
-//! find by its own clock that the znode was left alone for longer than its TTL.
+//! Ages are computed from transaction timestamps, because a leader applies the TTL according to its
+//! own clock, which can jump.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +12,9 @@ use zk_wire::Op;
 use super::World;
 use super::invariants::{Held, broken};
 
-/// A znode that the ensemble may delete by itself.
+/// A container or TTL znode.
 struct Doomed {
-    /// `None` for a container.
+    /// The TTL, or `None` for a container.
     ttl_ms: Option<i64>,
     changed_ms: i64,
 }
@@ -22,7 +22,7 @@ struct Doomed {
 #[derive(Default)]
 struct Doom {
     nodes: BTreeMap<String, Doomed>,
-    /// How many the ensemble deleted by itself.
+    /// The number of znodes that were deleted automatically.
     reaped: u64,
 }
 

@@ -1,4 +1,5 @@
-//! A repair under a ZooKeeper leader, which keeps the acknowledgements of a follower that has left.
+//! Tests a repair under a ZooKeeper leader, which still counts the acknowledgments of a
+//! disconnected follower.
 
 use zk_core::Epochs;
 use zk_core::zab::notification;
@@ -7,8 +8,9 @@ use zk_wire::Zxid;
 
 use super::stage::{Stage, create_txn};
 
-/// A follower acknowledges a transaction, is damaged, installs a database without that transaction and
-/// crashes. The leader may still commit it with the old acknowledgement, so the follower must not vote.
+/// A follower acknowledges a transaction, is damaged, installs a database without that transaction
+/// and crashes. The leader may still commit it with the old acknowledgment, so the follower must
+/// not vote.
 pub(super) fn repair_outlasts_an_old_acknowledgement() {
     let epochs = Epochs { accepted: 1, current: 1 };
     let committed = Zxid::new(1, 1);
@@ -36,7 +38,7 @@ pub(super) fn repair_outlasts_an_old_acknowledgement() {
     }
 }
 
-/// The stream that follows SNAP, for a leader with this log.
+/// Returns the bytes that a leader with the given log sends after SNAP.
 fn database_of(epochs: Epochs, log: &[(Zxid, Vec<u8>)]) -> Vec<u8> {
     let leader = Stage::with_log(3, 3, epochs, log);
     let config = leader.replica.as_ref().expect("it runs").config();

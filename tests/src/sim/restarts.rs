@@ -1,5 +1,5 @@
-//! A restart under a service manager: the server stops in order, and the next process gets its
-//! connections. What clients send meanwhile waits in their sockets.
+//! Simulates a graceful restart under a service manager. The new process inherits the client
+//! connections, and requests sent in the meantime wait in the sockets.
 
 use std::collections::BTreeMap;
 
@@ -10,25 +10,25 @@ use super::disk::Loss;
 use super::holds::HOLD_EVENTS;
 use super::net::{End, Packet};
 
-/// How long a stopping server waits for its pending txns, in ms.
+/// How long a stopping server waits for its pending transactions, in ms.
 const STOP_MS: usize = 4_000;
 
 #[derive(Debug)]
 pub(super) struct Restart {
     stopped_ms: i64,
-    /// When it stops even if txns are pending.
+    /// The deadline for stopping, even if transactions are still pending.
     due_ms: i64,
-    /// The time between the two processes.
+    /// The delay between the old process's exit and the new process's startup.
     down_ms: i64,
-    /// What clients have sent since the signal.
+    /// The packets that clients have sent since the stop signal.
     pub unread: Vec<(End, Packet)>,
-    /// Once the process has ended: the head of its state, and its connections.
+    /// The header of the handover state. It is set together with `conns` when the process exits.
     head: Option<Vec<u8>>,
     conns: BTreeMap<u32, Vec<u8>>,
 }
 
 impl World {
-    /// A running server gets the signal to stop, and starts again `down_ms` after its end.
+    /// Signals a running server to stop within `wait_ms`. It starts again `down_ms` after it exits.
     pub fn begin_restart(&mut self, server: usize, wait_ms: i64, down_ms: i64) {
         let (now_ms, state) = (self.now_ms, &mut self.servers[server]);
         if state.replica.is_none() || state.restart.is_some() || state.paused_until_ms > now_ms {
@@ -47,7 +47,8 @@ impl World {
         self.step(server, Event::Stopping);
     }
 
-    /// The same with random times. Some stops do not wait, and some starts are too slow for a hold.
+    /// Begins a graceful restart with random timing. Some shutdowns barely wait for pending
+    /// transactions, and some startups take longer than a hold.
     pub(super) fn restart_at_random(&mut self, server: usize) {
         let wait_ms = if self.rng.one_in(4) { self.rng.below(10) } else { STOP_MS };
         let down_ms_max = if self.rng.one_in(8) { 4_000 } else { 300 };
@@ -55,7 +56,7 @@ impl World {
         self.begin_restart(server, wait_ms as i64, down_ms as i64);
     }
 
-    /// Ends a stopping server when it is finished, or its time is over.
+    /// Terminates a stopping server once it is idle or its deadline has passed.
     pub(super) fn continue_restart(&mut self, server: usize) {
         let state = &self.servers[server];
         let Some((restart, replica)) = state.restart.as_ref().zip(state.replica.as_ref()) else {
@@ -66,7 +67,7 @@ impl World {
         }
         self.step(server, Event::HandingOver);
         let (now, state) = (self.now_of(server), &mut self.servers[server]);
-        // It may have crashed between two effects.
+        // The server may have crashed between two effects.
         let Some((mut restart, replica)) = state.restart.take().zip(state.replica.as_ref()) else {
             return;
         };
@@ -86,7 +87,7 @@ impl World {
         state.restart = Some(restart);
     }
 
-    /// Gives a new replica the connections of the last process.
+    /// Passes the previous process's connections to a new replica.
     pub(super) fn adopt(&mut self, server: usize) {
         let Some(Restart { unread, head: Some(head), conns, .. }) =
             self.servers[server].restart.take()
@@ -103,11 +104,11 @@ impl World {
         }
     }
 
-    /// A server's sockets are closed without a word.
+    /// Abruptly closes all client connections of a server.
     pub(super) fn lose_clients(&mut self, server: usize) {
         self.servers[server].restart = None;
         for (conn, client) in std::mem::take(&mut self.servers[server].conns) {
-            // A client that was cut off has connected elsewhere by now.
+            // A partitioned client may already have connected to another server.
             if self.clients[client].at == Some((server, conn)) {
                 self.clients[client].disconnected(&mut self.record);
             }

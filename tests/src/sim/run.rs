@@ -1,4 +1,4 @@
-//! One run: a period of faults, then a period in which the ensemble must recover.
+//! Runs a simulation: first a fault phase, and then a phase in which the ensemble must recover.
 
 use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_wire::Zxid;
@@ -9,19 +9,19 @@ use super::net::{End, Packet};
 use super::{Story, World};
 use crate::history::Summary;
 
-/// How long a healthy ensemble may take to recover, in ms. A learner that had no free space for the database
-/// pauses for up to a minute of that.
+/// How long the ensemble may take to recover. This includes up to a minute of backoff by a learner
+/// that had no disk space for a snapshot.
 const RECOVERY_MS: i64 = 90_000;
-/// How long a request may wait for its answer in an ensemble that is whole, in ms.
+/// How long a request may wait for its reply in a healthy ensemble.
 const ANSWER_MS: i64 = 5_000;
-/// Requests that each client must get answered in that time.
+/// Each client must receive more than this number of replies during recovery.
 const ANSWERS: u64 = 5;
 
 impl World {
-    /// Runs both parts.
+    /// Runs the fault phase and the recovery phase.
     ///
     /// # Panics
-    /// When something does not hold; the message begins with the name of the invariant.
+    /// Panics if an invariant is violated. The message starts with the invariant's name.
     pub fn run(&mut self) -> Summary {
         if self.plan.story == Story::Forks && self.rng.one_in(3) {
             self.begin_standalone();
@@ -39,17 +39,17 @@ impl World {
                 self.roll();
             }
         }
-        // A disk that hangs goes on by itself, and not before its time.
+        // Let disk hangs and graceful restarts run to completion.
         let hangs = |server: &super::Server| server.disk_hangs_until_ms > 0;
         self.pass_until(HANG_MS_MAX, |world| !world.servers.iter().any(hangs));
         self.pass_until(HANG_MS_MAX, |world| world.servers.iter().all(|it| it.restart.is_none()));
         self.finish()
     }
 
-    /// The second part: every fault ends, and the ensemble recovers.
+    /// Ends all faults, waits for the ensemble to recover and runs the final checks.
     ///
     /// # Panics
-    /// When something does not hold.
+    /// Panics if an invariant is violated.
     pub fn finish(&mut self) -> Summary {
         self.heal();
         self.settle_forks();
@@ -76,7 +76,7 @@ impl World {
         self.hold(told)
     }
 
-    /// 24: no request of a learner that is still connected waits for its leader.
+    /// Invariant 24: no connected learner is still waiting for its leader to answer a request.
     fn i24_nothing_waits(&self) -> Held {
         self.monitor.i24_nothing_waits(|end| {
             let up = |end: &End| {
@@ -109,7 +109,7 @@ impl World {
     }
 
     pub(super) fn heal_network(&mut self) {
-        // Connections that were cut off have lost bytes and are unusable.
+        // Partitioned connections have lost data and are unusable.
         let cut = std::mem::take(&mut self.net.cut);
         let broken = self.net.links.iter().filter(|(end, other)| {
             let (a, b) = (end.server, other.server);
@@ -124,13 +124,15 @@ impl World {
         self.end_partitions();
     }
 
-    /// A replaced leader serves until its silent followers time out, so serving alone is not enough.
+    /// Returns whether all servers are serving in the same epoch. The epoch matters because a
+    /// deposed leader keeps serving until its followers time out.
     fn all_serve_one_epoch(&self) -> bool {
         let epoch = self.servers[0].disk.epochs().current;
         self.servers.iter().all(|server| server.serving && server.disk.epochs().current == epoch)
     }
 
-    /// 27: a healthy ensemble serves, and every client gets answers.
+    /// Invariant 27: after the faults end, all servers resume serving and every client receives
+    /// replies.
     fn i27_everything_comes_together(&mut self) -> Held {
         let before: Vec<u64> = self.clients.iter().map(|client| client.answered).collect();
         for client in &mut self.clients {
@@ -151,8 +153,8 @@ impl World {
         Err(broken("i27_everything_comes_together", text))
     }
 
-    /// 29: in a whole ensemble every request is answered within a while, or its connection is closed.
-    /// Most clients give up before: it is for those that never do.
+    /// Invariant 29: a healthy ensemble answers every request in time or closes its connection.
+    /// This matters for the clients that never time out.
     pub(super) fn i29_every_request_ends(&mut self) -> Held {
         let is_paused = |server: &super::Server| server.paused_until_ms > self.now_ms;
         if !self.healed || !self.all_serve_one_epoch() || self.servers.iter().any(is_paused) {
@@ -171,7 +173,7 @@ impl World {
         Ok(())
     }
 
-    /// Clients stop sending; requests in flight complete.
+    /// Stops the clients' workloads and waits for outstanding requests to complete.
     fn quiesce(&mut self) {
         for client in &mut self.clients {
             client.next_ms = i64::MAX;
@@ -184,7 +186,8 @@ impl World {
                 && world.i24_nothing_waits().is_ok()
         };
         self.pass_until(10_000, rests);
-        // Packets in flight arrive, and a session that ends meanwhile ends everywhere.
+        // Let packets in flight arrive, and let any session that expires meanwhile close on all
+        // servers.
         self.pass(200);
         self.pass_until(10_000, rests);
     }
@@ -196,12 +199,13 @@ impl World {
 
     fn last_zxids(&self) -> Vec<Zxid> {
         let replicas = self.servers.iter().filter_map(|server| server.replica.as_ref());
-        // An idle leader's zxid is the beginning of its epoch; no txn has that zxid.
+        // An idle leader's zxid is the beginning of its epoch; no transaction has that zxid.
         replicas.map(|replica| replica.applied_txn()).collect()
     }
 
-    /// Whether all have applied the same last txn. A server that received a database in an epoch
-    /// without txns is at the epoch's beginning: the database itself is compared.
+    /// Returns whether all servers have applied the same last transaction. A server that received a
+    /// snapshot in an epoch without transactions reports the start of that epoch, which is accepted
+    /// because the trees are compared separately.
     fn ends_are_equal(&self) -> bool {
         let zxids = self.last_zxids();
         let last = zxids.iter().copied().filter(|zxid| zxid.counter() > 0).max();
@@ -209,7 +213,7 @@ impl World {
         zxids.iter().all(|zxid| *zxid == last || (zxid.counter() == 0 && *zxid > last))
     }
 
-    /// 7: at the end all have the same, sessions included.
+    /// Invariant 7: at the end of a run, all servers have the same tree and sessions.
     fn compare(&self) -> Held {
         let zxids = self.last_zxids();
         if !self.ends_are_equal() {

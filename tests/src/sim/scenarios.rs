@@ -1,6 +1,6 @@
-//! Scripted schedules that each depend on one rule of the protocol.
+//! Scripted scenarios that each test one rule of the protocol.
 //!
-//! Each passes as the server is, and fails with the planted bug that removes its rule.
+//! Each scenario must pass normally, and fail with the planted bug that disables its rule.
 
 use zk_core::Port;
 use zk_core::bugs::Bug;
@@ -10,7 +10,7 @@ use super::net::Packet;
 use super::{World, repairs};
 use crate::history::Request;
 
-/// Each schedule, with a bug that it must find and the text of that failure.
+/// All scenarios, each with the bug that it must detect and part of the expected failure message.
 pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
     (partitioned_minority_stops_answering, Bug::AnswersWithoutLease, "two lock holders"),
     (hold_counts_from_the_last_quorum, Bug::HeldFromLoss, "i38_"),
@@ -49,7 +49,7 @@ impl World {
         }
     }
 
-    /// The followers elect another leader so quickly that the old leader's lease is still valid.
+    /// Makes the followers elect a new leader while the old leader's lease is still valid.
     fn depose_unnoticed(&mut self, leader: usize) {
         self.isolate(leader);
         for (_, other_end) in self.net.links_of(leader, self.servers[leader].boots) {
@@ -66,14 +66,14 @@ impl World {
         self.pass(500);
     }
 
-    /// Whether a recent log line contains this text.
+    /// Returns whether a recent log line contains `text`.
     pub fn has_logged(&self, text: &str) -> bool {
         self.trace.iter().any(|line| line.contains(text))
     }
 }
 
-/// A lock holder loses its connection before the majority frees the lock, whether it is connected to
-/// the old leader, to a follower or to an observer, and whether or not servers hold clients.
+/// A lock holder loses its connection before the majority frees the lock, whether it is connected
+/// to the old leader, to a follower or to an observer, and whether or not servers hold clients.
 fn partitioned_minority_stops_answering() {
     for (role, hold_ms) in [(0, 3_000), (1, 3_000), (2, 3_000), (0, 0), (1, 0)] {
         let mut world = World::scripted_with(|plan| {
@@ -96,7 +96,8 @@ fn partitioned_minority_stops_answering() {
     }
 }
 
-/// A leader without a quorum pings its last follower until `syncLimit`. That time is part of the hold.
+/// A leader without a quorum pings its last follower until `syncLimit`. That time is part of the
+/// hold.
 fn hold_counts_from_the_last_quorum() {
     let mut world = World::scripted(5, 0, 1);
     let minority = [world.leader(), world.followers()[0]];
@@ -178,8 +179,8 @@ fn flapping_link_renews_no_session() {
     world.conclude();
 }
 
-/// All disks stall for twice the session timeout. The client connects again and waits for a read, which
-/// must still see the write of its earlier connection.
+/// All disks stall for twice the session timeout. The client connects again and waits for a read,
+/// which must still see the write of its earlier connection.
 fn disk_stall_expires_no_waiting_client() {
     for server in 0..4 {
         let mut world = World::scripted_with(|plan| {
@@ -204,7 +205,8 @@ fn disk_stall_expires_no_waiting_client() {
     }
 }
 
-/// A client creates an ephemeral znode while the transaction that expires its session waits for the disks.
+/// A client creates an ephemeral znode while the transaction that expires its session waits for the
+/// disks.
 fn expiring_session_creates_nothing() {
     let mut world = World::scripted_with(|plan| {
         plan.timeout_ms = 2_000;
@@ -221,7 +223,8 @@ fn expiring_session_creates_nothing() {
     world.conclude();
 }
 
-/// In each role a server leads its disk by at most `syncLimit`, and survives a power loss in that state.
+/// In every role, a server runs ahead of its disk by at most `syncLimit`, and survives a power loss
+/// in that state.
 fn reads_pass_a_stalled_disk() {
     for slow in 0..4 {
         let mut world = World::scripted(3, 1, 1);
@@ -288,7 +291,7 @@ fn newest_server_is_not_skipped() {
     world.conclude();
 }
 
-/// A winner keeps one follower, while the three others elect a leader without them.
+/// An election winner keeps one follower, while the other three servers elect a different leader.
 fn minority_leader_joins_the_real_one() {
     let mut world = World::scripted(5, 0, 1);
     (0..5).for_each(|server| world.stop(server, Loss::Process));

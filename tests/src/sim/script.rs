@@ -1,4 +1,4 @@
-//! Scripted schedules: a quiet ensemble in which only the script makes things happen.
+//! Building blocks for scripted scenarios, which run without random faults or requests.
 //!
 //! The script chooses the clients' requests and the faults. All invariants are still checked, and
 //! at the end of a script the ensemble must recover.
@@ -13,24 +13,24 @@ use super::{Plan, World};
 use crate::drive::model::Change;
 use crate::history::{Request, Summary};
 
-/// Longer than any election takes here, in ms.
+/// The timeout for waits in a script, which is longer than any simulated election.
 const PATIENCE_MS: i64 = 30_000;
 
 impl World {
-    /// An ensemble that serves. Its clients wait for the script.
+    /// Starts an ensemble with idle clients and waits until it is serving.
     ///
     /// # Panics
-    /// When it does not come up.
+    /// Panics if the ensemble does not start serving in time.
     pub fn scripted(voters: usize, observers: usize, clients: usize) -> World {
         World::scripted_with(|plan| {
             (plan.voters, plan.observers, plan.clients) = (voters, observers, clients)
         })
     }
 
-    /// As `scripted`, with a plan that was changed.
+    /// Starts an ensemble like `scripted`, after applying `change` to a plan with three voters.
     ///
     /// # Panics
-    /// When it does not come up.
+    /// Panics if the ensemble does not start serving in time.
     pub fn scripted_with(change: impl FnOnce(&mut Plan)) -> World {
         let mut plan = Plan::quiet(3, 0);
         change(&mut plan);
@@ -44,10 +44,10 @@ impl World {
         world
     }
 
-    /// Waits until all that are up serve.
+    /// Waits until all running servers are serving.
     ///
     /// # Panics
-    /// When they do not.
+    /// Panics if the wait times out.
     pub fn all_serve(&mut self) {
         let up = |world: &World| {
             let down = |server: &super::Server| server.replica.is_none();
@@ -60,10 +60,10 @@ impl World {
         assert!(self.pass_until(PATIENCE_MS, up), "they do not serve: {:?}", self.trace.back());
     }
 
-    /// The server that leads in the newest epoch.
+    /// Waits for a leader in the newest epoch and returns its index.
     ///
     /// # Panics
-    /// When there is none within a while.
+    /// Panics if the wait times out.
     pub fn leader(&mut self) -> usize {
         let found = |world: &World| {
             let leads = |server: &super::Server| server.replica.as_ref().and_then(Replica::leads);
@@ -75,18 +75,18 @@ impl World {
         found(self).expect("looked at just now").1
     }
 
-    /// Asks for another configuration: lines of servers that join, ids of those that leave. Does not
-    /// wait for the answer.
+    /// Sends a reconfig request without waiting for the reply. `joining` contains `server.N` lines,
+    /// and `leaving` contains comma-separated server IDs.
     pub fn reconfigure(&mut self, client: usize, joining: &[String], leaving: &str) {
         self.ask(client, Request::Reconfig(joining.join(","), leaving.to_owned()));
     }
 
-    /// The voters of the newest configuration that came into force anywhere.
+    /// Returns the voters of the newest membership that any server has activated.
     pub fn voters(&self) -> Vec<usize> {
         self.monitor.newest_members().voters().map(|sid| sid as usize - 1).collect()
     }
 
-    /// Changes the settings of a stopped server to list this number of voters.
+    /// Configures a stopped server with a membership that has the given number of voters.
     pub fn give_list(&mut self, server: usize, voters: usize) {
         assert!(self.servers[server].replica.is_none(), "S{} is not down", server + 1);
         let plan = Plan { voters, ..self.plan.clone() };
@@ -94,34 +94,34 @@ impl World {
         ensemble.expect("it is in an ensemble").members = super::members(&plan);
     }
 
-    /// Servers that follow, ascending.
+    /// Returns the indexes of the followers in ascending order.
     pub fn followers(&mut self) -> Vec<usize> {
         let leader = self.leader();
         (0..self.plan.voters).filter(|server| *server != leader).collect()
     }
 
-    /// Whether a server serves.
+    /// Returns whether a server is serving clients.
     pub fn serves(&self, server: usize) -> bool {
         self.servers[server].serving
     }
 
-    /// Whether a server's process runs, or will start by itself.
+    /// Returns whether a server is running or scheduled to start.
     pub fn is_up(&self, server: usize) -> bool {
         let server = &self.servers[server];
         server.replica.is_some() || server.restart_at_ms.is_some()
     }
 
-    /// The newest txn that is durable on a server.
+    /// Returns the newest zxid that is durable on a server.
     pub fn durable(&self, server: usize) -> Zxid {
         self.servers[server].disk.durable_last()
     }
 
-    /// The newest txn in a server's log, durable or not.
+    /// Returns the newest zxid in a server's log, even if it is not durable yet.
     pub fn logged(&self, server: usize) -> Zxid {
         self.servers[server].disk.log().last().map_or(Zxid::ZERO, |logged| logged.zxid)
     }
 
-    /// Ends a server's process; it stays down.
+    /// Crashes a server and leaves it stopped.
     pub fn stop(&mut self, server: usize, loss: Loss) {
         self.crash(server, loss);
         self.servers[server].restart_at_ms = None;
@@ -133,10 +133,11 @@ impl World {
         self.pass(2);
     }
 
-    /// An ensemble, and a stopped follower of it that lacks `txns` txns, more than the others keep.
+    /// Returns an ensemble and a stopped follower that has missed `txns` transactions, which the
+    /// other servers have since purged.
     ///
     /// # Panics
-    /// When it does not come up, or DIFF would do.
+    /// Panics if the ensemble does not start, or if the follower could catch up with a DIFF.
     pub fn one_lacks(txns: usize, loss: Loss) -> (World, usize) {
         let mut world = World::scripted_with(|plan| plan.snapshot_txns = 4);
         let (leader, behind) = (world.leader(), world.followers()[0]);
@@ -147,11 +148,11 @@ impl World {
         (world, behind)
     }
 
-    /// The others restart, and their disks are purged, so that a server that is down lacks more than
-    /// they keep: any leader has to send it the whole database.
+    /// Restarts the other servers and purges their logs, so that any leader has to send a snapshot
+    /// to the stopped server `behind`.
     ///
     /// # Panics
-    /// When DIFF would do, because a snapshot is missing.
+    /// Panics if a server has no recent snapshot, so that a DIFF would still be possible.
     fn forget_what_it_lacks(&mut self, behind: usize, loss: Loss) {
         assert!(self.servers[behind].replica.is_none(), "S{} is not down", behind + 1);
         let lacks = self.durable(behind);
@@ -165,12 +166,12 @@ impl World {
         self.leader();
     }
 
-    /// How often a server was sent the whole database.
+    /// Returns the number of snapshots that were sent to a server.
     pub fn databases_sent_to(&self, server: usize) -> usize {
         self.monitor.databases_sent_to(server)
     }
 
-    /// Its process ends after `effects` more effects, and starts again within a while.
+    /// Makes a server crash after `effects` more effects and restart shortly afterward.
     pub fn dies_behind(&mut self, server: usize, effects: usize) {
         self.servers[server].dies_behind = Some(effects);
     }
@@ -180,7 +181,7 @@ impl World {
         self.servers[server].disk_hangs_until_ms = self.now_ms + ms;
     }
 
-    /// A disk refuses something.
+    /// Installs a fault that makes some of a server's disk operations fail.
     pub fn refuse(&mut self, server: usize, refusal: Refusal) {
         self.servers[server].disk.refuse(refusal);
     }
@@ -190,17 +191,17 @@ impl World {
         self.servers[server].paused_until_ms = self.now_ms + ms;
     }
 
-    /// A server's wall clock jumps.
+    /// Shifts a server's wall clock by `ms`.
     pub fn jump_clock(&mut self, server: usize, ms: i64) {
         self.servers[server].wall_ms += ms;
     }
 
-    /// `to` does not hear `from` any more.
+    /// Blocks the traffic from `from` to `to`.
     pub fn deafen(&mut self, from: usize, to: usize) {
         self.net.cut.insert((from, to));
     }
 
-    /// Cuts a server off from all others, in both directions.
+    /// Partitions a server from all other servers in both directions.
     pub fn isolate(&mut self, server: usize) {
         for other in (0..self.servers.len()).filter(|other| *other != server) {
             self.net.cut.insert((server, other));
@@ -208,7 +209,7 @@ impl World {
         }
     }
 
-    /// The connection of a learner to its leader breaks, and both notice.
+    /// Resets a learner's connection to its leader and notifies both sides.
     pub fn reset_learner(&mut self, server: usize) {
         for (end, other) in self.net.links_of(server, self.servers[server].boots) {
             if self.net.ports[&end] == Port::Quorum {
@@ -220,25 +221,26 @@ impl World {
         }
     }
 
-    /// A client gives its connection up, and its server does not notice.
+    /// Makes a client abandon its connection without the server noticing.
     pub fn abandon(&mut self, client: usize) {
         self.clients[client].disconnected(&mut self.record);
     }
 
-    /// The server of a client, and the number of its connection there.
+    /// Returns the server index and connection ID of a connected client.
     pub fn connection(&self, client: usize) -> Option<(usize, u32)> {
         self.clients[client].at
     }
 
-    /// The network is whole again; what was sent meanwhile is lost with its connections.
+    /// Heals all partitions. The affected connections are closed, and their blocked packets are
+    /// lost.
     pub fn mend(&mut self) {
         self.heal_network();
     }
 
-    /// A client connects to a server, and has its session.
+    /// Connects a client to a server and waits until its session is established.
     ///
     /// # Panics
-    /// When it gets none.
+    /// Panics if the wait times out.
     pub fn attach(&mut self, client: usize, server: usize) {
         self.disconnect(client);
         let open = |world: &World| world.clients[client].phase == Phase::Open;
@@ -253,25 +255,25 @@ impl World {
         panic!("client {client} gets no session at S{}", server + 1);
     }
 
-    /// Asks for a request; does not wait for the answer.
+    /// Sends a request without waiting for the reply.
     pub fn send(&mut self, client: usize, request: Request) {
         self.ask(client, request);
     }
 
-    /// Creates a znode; does not wait for the answer.
+    /// Creates a znode without waiting for the reply.
     pub fn create(&mut self, client: usize, path: &str, flags: i32) {
         let data = Some(path.as_bytes().to_vec());
         let op = Op::CREATE;
         self.ask(client, Request::Change(Change::Create(op, path.to_owned(), data, flags, -1)));
     }
 
-    /// Creates a znode with a TTL; does not wait for the answer.
+    /// Creates a TTL znode without waiting for the reply.
     pub fn create_ttl(&mut self, client: usize, path: &str, ttl_ms: i64) {
         let change = Change::Create(Op::CREATE_TTL, path.to_owned(), None, 5, ttl_ms);
         self.ask(client, Request::Change(change));
     }
 
-    /// Waits for all answers of a client. False when they do not come.
+    /// Waits for all of a client's replies. Returns false on a timeout or a disconnect.
     pub fn answered(&mut self, client: usize) -> bool {
         let had = self.clients[client].session;
         let done = |world: &World| {
@@ -281,12 +283,12 @@ impl World {
         self.pass_until(PATIENCE_MS, done) && self.clients[client].at.is_some()
     }
 
-    /// How many requests of a client were answered.
+    /// Returns the number of replies that a client has received.
     pub fn answers(&self, client: usize) -> u64 {
         self.clients[client].answered
     }
 
-    /// Whether a client waits for an answer.
+    /// Returns whether a client is waiting for a reply.
     pub fn waits(&self, client: usize) -> bool {
         self.clients[client].waits() > 0
     }
@@ -294,7 +296,7 @@ impl World {
     /// Creates `count` znodes, one after the other.
     ///
     /// # Panics
-    /// When one is not answered.
+    /// Panics if a request is not answered.
     pub fn fill(&mut self, client: usize, name: &str, count: usize) {
         for number in 0..count {
             self.create(client, &format!("/{name}{number}"), 0);
@@ -302,17 +304,17 @@ impl World {
         }
     }
 
-    /// Whether a znode is on a server.
+    /// Returns whether a znode exists in a server's tree.
     pub fn has(&self, server: usize, path: &str) -> bool {
         let replica = self.servers[server].replica.as_ref();
         replica.is_some_and(|replica| replica.tree().find(path).is_some())
     }
 
-    /// Ends a script: starts all servers, lets the clients send random requests, and runs all checks
-    /// of the end of a run.
+    /// Finishes a script by starting all servers, enabling random client requests and running the
+    /// final checks.
     ///
     /// # Panics
-    /// When something does not hold.
+    /// Panics if an invariant is violated.
     pub fn conclude(&mut self) -> Summary {
         for client in &mut self.clients {
             client.next_ms = self.now_ms;

@@ -1,9 +1,8 @@
-//! One of our servers whose peers the script plays, in bytes: messages of other versions, packet
-//! orders that our servers never produce, partial messages and silence.
+//! Runs a single server against peers that a test scripts at the byte level. Tests use this for
+//! messages from other versions, unusual packet orders, partial messages and unresponsive peers.
 //!
-//! The disk is the simulator's, and works without delay. Nothing happens unless the script causes
-//! it, and time passes only on request. No invariants are checked here except those that the script
-//! asserts.
+//! The server uses a simulated disk without delays, and time advances only on request. The
+//! simulator's invariants are not checked here, so each test makes its own assertions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -20,14 +19,14 @@ use super::disk::{Disk, Loss, Work};
 use super::{Plan, config};
 use crate::rng::Rng;
 
-/// A packet of the quorum port, as the server sent it.
+/// The type, zxid and data of a quorum packet that the server sent.
 pub type Said = (i32, Zxid, Option<Vec<u8>>);
 
-/// A server, and everything that it sent to its peers.
+/// A server under test, with the output that it has sent to its scripted peers.
 pub struct Stage {
     me: i64,
     config: Config,
-    /// The server, while its process runs.
+    /// The replica, or `None` while the process is stopped.
     pub replica: Option<Replica>,
     pub disk: Disk,
     now: Now,
@@ -36,13 +35,13 @@ pub struct Stage {
     dialed: VecDeque<(PeerId, i64, Port)>,
     closed: BTreeSet<PeerId>,
     next_accepted: u64,
-    /// Whether it serves clients.
+    /// Whether the server is serving clients.
     pub serves: bool,
-    /// Its log lines.
+    /// The messages that the server has logged.
     pub lines: Vec<String>,
 }
 
-/// The txn that creates a znode, with a digest or without.
+/// Encodes a transaction that creates a znode, with an optional digest.
 pub fn create_txn(zxid: Zxid, path: &str, digest: Option<u64>) -> Vec<u8> {
     let mut out = Vec::new();
     let (session, cxid, time_ms) = (7, zxid.counter() as i32, 1_700_000_000_000);
@@ -58,12 +57,12 @@ pub fn create_txn(zxid: Zxid, path: &str, digest: Option<u64>) -> Vec<u8> {
 }
 
 impl Stage {
-    /// Server `me` of `count` voters, on an empty disk.
+    /// Starts server `me` of an ensemble with `count` voters on an empty disk.
     pub fn new(me: i64, count: usize) -> Stage {
         Stage::with_log(me, count, Epochs::default(), &[])
     }
 
-    /// The same with a log and epochs on its disk.
+    /// Starts a server like `new`, but with the given epochs and log on its disk.
     pub fn with_log(me: i64, count: usize, epochs: Epochs, log: &[(Zxid, Vec<u8>)]) -> Stage {
         let config = config(&Plan::quiet(count, 0), me as usize - 1, 1);
         let mut stage = Stage {
@@ -90,19 +89,19 @@ impl Stage {
         stage
     }
 
-    /// Its id.
+    /// Returns the server's ID.
     pub fn me(&self) -> i64 {
         self.me
     }
 
-    /// Its process starts.
+    /// Starts the server from the data on its disk.
     pub fn start(&mut self) {
         let recovered = self.disk.load(&self.config).expect("it starts");
         self.replica = Some(Replica::new(self.config.clone(), recovered, self.now));
         self.step(Event::Tick);
     }
 
-    /// Its process ends, and starts again from what is on disk.
+    /// Simulates a power loss and starts the server again.
     pub fn restart(&mut self) {
         self.replica = None;
         self.disk.crash(Loss::Power, &mut Rng::new(1)).expect("what is durable is found");
@@ -162,12 +161,12 @@ impl Stage {
             }
             Effect::Serve { on } => self.serves = *on,
             Effect::Log { line, .. } => self.lines.push(line.clone()),
-            // There are no clients here, and no configurations that change.
+            // This harness has no clients or membership changes.
             _ => {}
         }
     }
 
-    /// Time passes.
+    /// Advances the clock by `ms` and fires the server's timers.
     pub fn pass(&mut self, ms: i64) {
         let until_ms = self.now.mono_ms + ms;
         while self.now.mono_ms < until_ms {
@@ -179,7 +178,7 @@ impl Stage {
         }
     }
 
-    /// A peer connects to one of its ports.
+    /// Opens a connection from a peer to one of the server's ports.
     pub fn connect(&mut self, port: Port) -> PeerId {
         self.next_accepted += 1;
         let peer = PeerId(self.next_accepted);
@@ -195,12 +194,12 @@ impl Stage {
         Some(peer)
     }
 
-    /// A peer hangs up, or cannot be reached.
+    /// Reports to the server that a peer has disconnected or is unreachable.
     pub fn hang_up(&mut self, peer: PeerId) {
         self.step(Event::PeerClosed { peer });
     }
 
-    /// Lets the server's calls to a peer fail.
+    /// Refuses the server's pending connection attempts to a peer and returns their number.
     pub fn refuse_calls(&mut self, sid: i64) -> usize {
         let (refused, others): (VecDeque<_>, VecDeque<_>) =
             std::mem::take(&mut self.dialed).into_iter().partition(|call| call.1 == sid);
@@ -210,31 +209,31 @@ impl Stage {
         count
     }
 
-    /// Whether the server has ended a connection.
+    /// Returns whether the server has closed a connection.
     pub fn is_closed(&self, peer: PeerId) -> bool {
         self.closed.contains(&peer)
     }
 
-    /// A peer sends bytes.
+    /// Sends bytes from a peer to the server, unless the connection is closed.
     pub fn send(&mut self, peer: PeerId, bytes: &[u8]) {
         if !self.is_closed(peer) {
             self.step(Event::PeerBytes { peer, bytes });
         }
     }
 
-    /// A peer sends a packet of the quorum port.
+    /// Sends a quorum packet from a peer to the server.
     pub fn say(&mut self, peer: PeerId, kind: i32, zxid: Zxid, data: Option<&[u8]>) {
         let mut out = Vec::new();
         packet::put(kind, zxid, data, &mut out);
         self.send(peer, &out);
     }
 
-    /// What the server sent to a peer since the script last asked, as bytes.
+    /// Takes the bytes that the server has sent to a peer since the last call.
     pub fn bytes_to(&mut self, peer: PeerId) -> Vec<u8> {
         self.sent.remove(&peer).unwrap_or_default()
     }
 
-    /// The packets that the server sent to a peer since; pings are left out, and a SNAP ends it.
+    /// Takes the packets that the server has sent to a peer. Skips pings and stops after a SNAP.
     pub fn heard(&mut self, peer: PeerId) -> Vec<Said> {
         let bytes = self.bytes_to(peer);
         let (mut rest, mut heard) = (&bytes[..], Vec::new());
@@ -250,12 +249,13 @@ impl Stage {
         heard
     }
 
-    /// The kinds and zxids of what the server sent to a peer since.
+    /// Takes the packets that the server has sent to a peer, and returns only their types and
+    /// zxids.
     pub fn kinds(&mut self, peer: PeerId) -> Vec<(i32, Zxid)> {
         self.heard(peer).into_iter().map(|(kind, zxid, _)| (kind, zxid)).collect()
     }
 
-    /// The initial message of a server on the election port.
+    /// Encodes the first message that a server sends on an election connection.
     pub fn initial(sid: i64) -> Vec<u8> {
         let mut out = Vec::new();
         out.put_long(-65536);
@@ -264,10 +264,10 @@ impl Stage {
         out
     }
 
-    /// A connection for votes between a peer and the server.
+    /// Opens an election connection between a peer and the server.
     ///
     /// # Panics
-    /// When the server has the larger id and does not call.
+    /// Panics if the server has the higher ID but has not tried to connect.
     pub fn vote_link(&mut self, sid: i64) -> PeerId {
         if sid > self.me {
             let peer = self.connect(Port::Election);
@@ -278,7 +278,7 @@ impl Stage {
         call.expect("who has the larger id calls")
     }
 
-    /// A notification in the form of today's servers. Shorter forms are its beginning.
+    /// Encodes a notification in the current format. The older formats are prefixes of it.
     pub fn notification(&self, state: State, vote: Vote) -> Vec<u8> {
         let members = &self.config.ensemble.as_ref().expect("there is an ensemble").members;
         let mut out = Vec::new();
@@ -286,7 +286,7 @@ impl Stage {
         out
     }
 
-    /// A peer sends its vote, cut to the first `bytes` bytes of the notification.
+    /// Sends a peer's vote, truncated to the first `bytes` bytes of the notification.
     pub fn vote(&mut self, peer: PeerId, state: State, vote: Vote, bytes: usize) {
         let whole = self.notification(state, vote);
         let mut frame = Vec::new();
@@ -294,11 +294,11 @@ impl Stage {
         self.send(peer, &frame);
     }
 
-    /// The server, which must be server 1, learns from others that server 3 leads, and connects to it.
-    /// Returns the connection once the server has introduced itself and promised the epoch.
+    /// Makes the server, which must have ID 1, follow server 3. Returns the quorum connection once
+    /// the server has sent FOLLOWERINFO and ACKEPOCH.
     ///
     /// # Panics
-    /// When it does not come.
+    /// Panics if the server does not connect or does not accept the epoch.
     pub fn is_led(&mut self, epoch: i64) -> PeerId {
         assert_eq!(self.me, 1);
         let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 1, epoch };
@@ -316,15 +316,15 @@ impl Stage {
         leader
     }
 
-    /// The server, which must be the one with the largest id, is elected by the others. Returns the
-    /// connections over which they vote.
+    /// Makes the peers elect the server, which must have the highest ID. Returns the election
+    /// connections.
     pub fn is_elected(&mut self) -> Vec<PeerId> {
         let links: Vec<PeerId> = (1..self.me).map(|sid| self.vote_link(sid)).collect();
         self.elect(&links, 1);
         links
     }
 
-    /// All others vote for the server, in this round.
+    /// Makes all peers vote for the server in the given round.
     pub fn elect(&mut self, links: &[PeerId], round: i64) {
         let epoch = self.disk.epochs().current;
         // A former leader's zxid is at least the beginning of its epoch.
@@ -334,11 +334,11 @@ impl Stage {
         self.pass(300);
     }
 
-    /// A follower with this state on its disk connects to the server and promises it the epoch.
-    /// `info`: the follower's `learner_info`.
+    /// Connects a follower with the given disk state and makes it accept the server's epoch. `info`
+    /// is the result of `learner_info`.
     ///
     /// # Panics
-    /// When the server sends it no epoch.
+    /// Panics if the server does not send LEADERINFO.
     pub fn follower(&mut self, last: Zxid, epochs: Epochs, info: &[u8]) -> PeerId {
         let peer = self.connect(Port::Quorum);
         let accepted = Zxid::new(epochs.accepted as i32, 0);
@@ -356,8 +356,8 @@ impl Stage {
     }
 }
 
-/// A follower's introduction: its id, the protocol version and the version of its configuration, cut
-/// to `bytes` (8, 12 or 20).
+/// Encodes a FOLLOWERINFO payload: the server ID, protocol version and membership version. The
+/// result is truncated to `bytes` (8, 12 or 20).
 pub fn learner_info(sid: i64, bytes: usize) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_long(sid);

@@ -5,33 +5,33 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::{Counts, Fingerprint, Plan, World};
 use crate::history::Summary;
 
-/// A run that failed.
+/// The details of a failed run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// The name of the invariant; `core` for an assertion of the replica itself.
+    /// The name of the violated invariant, or `core` if an assertion in the replica failed.
     pub invariant: String,
-    /// The whole message.
+    /// The full panic message.
     pub text: String,
-    /// The last lines of what happened.
+    /// The last trace lines before the failure.
     pub trace: Vec<String>,
 }
 
 /// The outcome of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Simulated time, in ms.
+    /// The simulated duration of the run.
     pub simulated_ms: i64,
-    /// Steps of replicas.
+    /// The number of events that the replicas handled.
     pub steps: u64,
-    /// Faults that came.
+    /// The number of times that each fault or notable event occurred.
     pub counts: Counts,
-    /// Changes with everything that happened.
+    /// A hash of all effects in the run.
     pub fingerprint: Fingerprint,
-    /// What was checked, or what failed.
+    /// A summary of the checks, or the failure.
     pub result: Result<Summary, Failure>,
 }
 
-/// Runs a seed.
+/// Runs the plan derived from a seed.
 pub fn run(seed: u64, verbose: bool) -> Outcome {
     run_plan(Plan::of(seed), seed, verbose)
 }
@@ -45,7 +45,7 @@ pub fn run_with(bug: zk_core::bugs::Bug, plan: Plan, seed: u64, verbose: bool) -
     outcome
 }
 
-/// Runs a seed with a plan of its own.
+/// Runs the given plan, using `seed` for all random decisions.
 pub fn run_plan(plan: Plan, seed: u64, verbose: bool) -> Outcome {
     let mut world = World::new(plan, seed);
     world.verbose = verbose;
@@ -66,7 +66,7 @@ pub fn run_plan(plan: Plan, seed: u64, verbose: bool) -> Outcome {
     }
 }
 
-/// The name at the beginning of a message of the simulator.
+/// Extracts the invariant's name from a panic message, or returns `core` if there is none.
 fn invariant_of(text: &str) -> String {
     let name = text.split(": seed ").next().unwrap_or_default();
     let named = name.len() < text.len() && name.chars().all(|c| c.is_alphanumeric() || c == '_');

@@ -1,4 +1,4 @@
-//! What an operator makes of a simulated disk.
+//! Creates images, backups and recovered copies of a simulated disk.
 
 use zk_core::start::Stored;
 use zk_core::zab::epoch::first_zxid;
@@ -7,7 +7,7 @@ use zk_core::{Config, Epochs};
 use super::{Disk, Saved};
 
 impl Disk {
-    /// A copy of all that is durable.
+    /// Returns a copy of all durable data.
     pub fn image(&self) -> Disk {
         let (log, snapshots, stored) =
             (self.durable_log().to_vec(), self.snapshots.clone(), self.stored.clone());
@@ -15,7 +15,7 @@ impl Disk {
         Disk { stored, log, durable, epochs, snapshots, begins_later, ..Disk::new(self.salt) }
     }
 
-    /// Only the txns, as in a backup.
+    /// Returns a copy without the provenance, membership and saved epochs, like a real backup.
     pub fn backup(&self) -> Disk {
         let epoch = self.durable_last().epoch();
         Disk {
@@ -25,10 +25,10 @@ impl Disk {
         }
     }
 
-    /// The znodes at the beginning of a new epoch, as `zk-agent recover` writes them.
+    /// Returns a disk with the same znodes in a new epoch, as `zk-agent recover` would write it.
     ///
     /// # Panics
-    /// When the disk does not load.
+    /// Panics if the disk cannot be loaded.
     pub fn recovered(&self, config: &Config, epoch: i64) -> Disk {
         let (mut tree, zxid) =
             (self.load(config).expect("it is not damaged").tree, first_zxid(epoch));
@@ -50,7 +50,7 @@ impl Disk {
         disk
     }
 
-    /// The log is gone; the snapshots stay.
+    /// Deletes the log and keeps the newest snapshot.
     pub fn lose_log(&mut self) {
         (self.log, self.durable) = (Vec::new(), 0);
         self.snapshots = Vec::from_iter(self.snapshots.pop().map(|it| Saved { log_from: 0, ..it }));

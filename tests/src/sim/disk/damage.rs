@@ -1,4 +1,4 @@
-//! Lost sectors and flipped bits of a simulated disk, verified by the server's own log scan.
+//! Simulates lost sectors and flipped bits, and checks how the server's real log scan handles them.
 
 use std::path::Path;
 
@@ -15,20 +15,21 @@ use crate::rng::Rng;
 /// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 
-/// Records that are looked at before the place of a cut.
+/// The number of records before a truncation point that are included in the scan.
 const BEFORE_CUT: usize = 8;
 
-/// Where a bit flipped in a log that is being cut.
+/// The position of a flipped bit relative to a truncation point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// In a txn that stays: the cut is refused, and so is each start until the log is repaired.
+    /// A retained transaction is damaged. Truncation and startup fail until the log is repaired.
     Below,
-    /// In a txn that goes, or where nothing is read: the cut is made.
+    /// Only discarded or unread bytes are damaged, so the truncation succeeds.
     Above,
 }
 
 impl Disk {
-    /// The records from `from` on as they are stored in a segment, and where each begins.
+    /// Encodes the records starting at index `from` as a segment. Returns its bytes and the record
+    /// offsets.
     fn segment(&self, from: usize) -> (Vec<u8>, Vec<usize>) {
         let mut bytes = vec![0u8; RECORDS_START as usize];
         let mut starts = Vec::new();
@@ -43,13 +44,13 @@ impl Disk {
         (bytes, starts)
     }
 
-    /// What the server's own recovery finds in a segment.
+    /// Runs the server's recovery scan on a segment and returns the number of records found.
     fn scan(&self, from: usize, bytes: Vec<u8>, cut: Option<Zxid>) -> Result<usize, String> {
         let size = bytes.len() as u64;
         let header = Header { serial: 1, salt: self.salt, size, cluster: 1 };
         let part = Part { path: Path::new("log"), header, source: &bytes };
         let mut count = 0;
-        // The preceding txn is known: the records below are the newest ones of a longer log.
+        // The segment is the tail of a longer log, so the scan needs the preceding zxid.
         let base = from.checked_sub(1).map(|at| self.log[at].zxid);
         let outcome = scan_through(&[part], base, cut, &mut |_, _, zxid, txn| {
             let wanted = self.log.get(from + count);
@@ -79,7 +80,7 @@ impl Disk {
                 _ => rng.one_in(8),
             };
             if lost {
-                // The sector is as it was at the last sync.
+                // Revert the sector to its contents at the last sync.
                 bytes[start.max(synced)..start + SECTOR_BYTES].fill(0);
             }
         }
@@ -117,16 +118,16 @@ impl Disk {
         })
     }
 
-    /// Sets whether the next cut of the log finds a flipped bit.
+    /// Sets whether the next log truncation encounters a flipped bit.
     pub fn damage_next_cut(&mut self, damages: bool) {
         self.damages_cut = damages;
     }
 
-    /// Flips a bit when the due job is a cut, and checks how the cut handles it. `None` when
-    /// nothing was flipped.
+    /// Flips a bit if the next operation is a truncation, and checks how the truncation handles it.
+    /// Returns `None` if no bit was flipped.
     ///
-    /// A cut that is refused was written down before the log was read: it is made as soon as the
-    /// operator has repaired the log, which is taken as done here.
+    /// A real server records the truncation before it reads the log, and completes it once the
+    /// operator has repaired the log. The simulation assumes that this repair happens immediately.
     pub fn damaged_cut(&mut self, rng: &mut Rng) -> Option<Result<Damage, String>> {
         let Some((_, Work::Reload(Some(cut)))) = self.work.front() else { return None };
         let cut = *cut;
@@ -143,13 +144,14 @@ impl Disk {
         Some(verified)
     }
 
-    /// Flips a bit near the place of a cut, on one side of it, and lets the server's own scan read
-    /// the log as a cut does. The disk itself stays as it is.
+    /// Flips a bit on either side of the truncation point and runs the server's log scan. The disk
+    /// itself is not changed.
     fn flip_at_cut(&self, cut: Zxid, rng: &mut Rng) -> Option<Result<Damage, String>> {
         let at = self.log.binary_search_by_key(&cut, |logged| logged.zxid).ok()?;
         let from = at.saturating_sub(BEFORE_CUT);
         let stays = at + 1 - from;
-        // A damaged txn is not a torn end of the log when a later record names it as durable.
+        // Damage can be distinguished from a torn write only if a later record marks the
+        // transaction as durable.
         let known = self.log.last()?.watermark;
         let told = self.log[from..=at].iter().filter(|logged| logged.zxid <= known).count();
         let (mut bytes, starts) = self.segment(from);

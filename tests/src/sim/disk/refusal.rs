@@ -1,12 +1,12 @@
-//! Operations that a simulated disk refuses, for lack of free space or with an I/O error.
+//! Simulates disk operations that fail because of an I/O error or a lack of space.
 //!
-//! The shell's reaction is simulated here too: it reports a snapshot that it cannot write and a log
-//! that it cannot read for a learner, and ends the process on any other error.
+//! This module also simulates the shell's reaction. A failure to write a snapshot or to read the
+//! log for a learner is reported to the core. Any other error terminates the process.
 
 use super::{Disk, Done, Work};
 use crate::rng::Rng;
 
-/// An operation that a disk may refuse.
+/// A kind of disk operation that can be made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Errand {
     /// Save the epochs.
@@ -17,12 +17,11 @@ pub enum Errand {
     Database,
     /// Read the log for a learner.
     Log,
-    /// Cut the log, or reload the state.
+    /// Truncate the log or reload the state.
     Reload,
 }
 
 impl Errand {
-    /// Every one.
     pub const ALL: [Errand; 5] =
         [Errand::Epochs, Errand::Snapshot, Errand::Database, Errand::Log, Errand::Reload];
 
@@ -38,53 +37,54 @@ impl Errand {
     }
 }
 
-/// A fault that refuses some operations. Its time begins with the first refusal.
+/// A fault that makes some disk operations fail. Its duration is measured from the first failure.
 #[derive(Clone, Debug)]
 pub struct Refusal {
     /// The name of the fault.
     pub name: &'static str,
-    /// What is refused.
+    /// The operations that fail.
     pub errands: Vec<Errand>,
-    /// For how long, in ms; 0 for one time.
+    /// The duration of the fault, or 0 for a single failure.
     pub for_ms: i64,
-    /// Until when; `None` before the first time.
+    /// The end time of the fault, or `None` until the first failure.
     until_ms: Option<i64>,
 }
 
 impl Refusal {
-    /// Refuses these.
+    /// Creates a fault that makes the given operations fail for `for_ms`.
     pub fn new(name: &'static str, errands: &[Errand], for_ms: i64) -> Refusal {
         Refusal { name, errands: errands.to_vec(), for_ms, until_ms: None }
     }
 }
 
-/// The consequence of a refused job.
+/// The shell's reaction to a failed disk operation.
 #[derive(Debug)]
 pub enum Refused {
-    /// The shell reports it.
+    /// The shell reports the failure to the core.
     Told(Done),
-    /// The shell ends the process.
+    /// The shell terminates the process.
     Ends,
 }
 
 impl Disk {
-    /// Refuses something from now on.
+    /// Installs a fault, replacing any fault with the same name.
     pub fn refuse(&mut self, refusal: Refusal) {
         self.refusals.retain(|other| other.name != refusal.name);
         self.refusals.push(refusal);
     }
 
-    /// Whether anything is refused, now or later.
+    /// Returns whether any fault is installed.
     pub fn may_refuse(&self) -> bool {
         !self.refusals.is_empty()
     }
 
-    /// Refuses nothing any more.
+    /// Removes all installed faults.
     pub fn obey(&mut self) {
         self.refusals.clear();
     }
 
-    /// `Some` if this is refused now; it holds the name of the fault on the first refusal.
+    /// Returns `Some` if the operation must fail now. The inner value is the fault's name if this
+    /// is its first failure.
     fn refuses(&mut self, errand: Errand, now_ms: i64) -> Option<Option<&'static str>> {
         self.refusals.retain(|refusal| refusal.until_ms.is_none_or(|until_ms| now_ms < until_ms));
         let refusal = self.refusals.iter_mut().find(|r| r.errands.contains(&errand))?;
@@ -93,8 +93,8 @@ impl Disk {
         Some(first)
     }
 
-    /// Refuses the snapshot that has just begun, before any of it is written. Returns the name of
-    /// the fault on its first refusal.
+    /// Fails the snapshot that has just started, if a fault applies. Returns the fault's name on
+    /// its first failure.
     pub fn refuse_begun(&mut self, now_ms: i64, done_ms: i64) -> Option<&'static str> {
         let (saved, replaces) = self.writing.as_ref()?;
         let (log_from, replaces) = (saved.log_from, *replaces);
@@ -105,8 +105,8 @@ impl Disk {
         first
     }
 
-    /// Refuses the due job if a fault covers it; also returns the name of the fault on its first
-    /// refusal.
+    /// Fails the next operation if a fault applies. Returns the shell's reaction, along with the
+    /// fault's name on its first failure.
     pub fn refuse_due(
         &mut self,
         now_ms: i64,
@@ -116,7 +116,8 @@ impl Disk {
         let first = self.refuses(errand, now_ms)?;
         let ends = match errand {
             Errand::Epochs | Errand::Reload => true,
-            // It was written, but cannot replace the existing data.
+            // Sometimes the snapshot is written but cannot replace the existing data, which is
+            // fatal.
             Errand::Database => rng.one_in(4),
             Errand::Snapshot | Errand::Log => false,
         };

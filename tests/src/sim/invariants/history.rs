@@ -1,4 +1,4 @@
-//! Invariants of the logs: epochs, contents, order.
+//! Checks the invariants on stored epochs and on the content and order of transaction logs.
 
 use std::rc::Rc;
 
@@ -9,15 +9,15 @@ use zk_wire::{Op, Zxid};
 use super::{Broken, Held, Monitor, Proposed, broken, name};
 use crate::sim::disk::Disk;
 
-/// A txn that all logs share, and whether it was seen the first time.
+/// The bytes of a transaction, shared by all logs. `fresh` is its zxid if it was not seen before.
 pub(super) struct Shared {
     pub txn: Rc<[u8]>,
     pub fresh: Option<Zxid>,
 }
 
 impl Monitor {
-    /// 1: the epochs of a server never decrease, whatever happens to it, and it never enters one
-    /// that it has not accepted.
+    /// Invariant 1: a server's epochs never decrease, and it never enters an epoch that it has not
+    /// accepted.
     pub(super) fn i01_epochs_never_decrease(&mut self, server: usize, disk: &Disk) -> Held {
         let (have, now) = (self.servers[server].epochs, disk.epochs());
         self.servers[server].epochs = now;
@@ -29,7 +29,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 3: a zxid has one content, for ever.
+    /// Invariant 3: a zxid always identifies the same transaction.
     pub(super) fn i03_one_content(
         &mut self,
         server: usize,
@@ -45,7 +45,7 @@ impl Monitor {
             return Ok(Shared { txn: known.txn.clone(), fresh: None });
         }
         let txn: Rc<[u8]> = txn.into();
-        // The first txn of an epoch follows its leader's history, which is the served txns.
+        // The first transaction of an epoch follows the last one served in an earlier epoch.
         let pred = match zxid.counter() {
             1 => {
                 let below = self.chain.partition_point(|served| served.epoch() < zxid.epoch());
@@ -62,7 +62,8 @@ impl Monitor {
         Ok(Shared { txn, fresh: Some(zxid) })
     }
 
-    /// 18: a leader proposes a configuration only when the previous one is in force.
+    /// Invariant 18: a leader proposes a membership only when the previous one is active. Returns
+    /// the membership version that applies after the transaction.
     fn config_of(
         &mut self,
         server: usize,
@@ -91,7 +92,7 @@ impl Monitor {
         Ok(zxid.0)
     }
 
-    /// 4: in an epoch the counters are 1, 2, 3, and so on.
+    /// Invariant 4: in an epoch the counters are 1, 2, 3, and so on.
     pub(super) fn i04_counters_have_no_gap(&mut self, zxid: Zxid) -> Held {
         let last = self.counters.entry(zxid.epoch()).or_insert(0);
         let counter = zxid.counter();
@@ -103,7 +104,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 5: logs that hold the same zxid hold the same before it.
+    /// Invariant 5: logs that contain the same zxid agree on all earlier transactions.
     pub(super) fn i05_log_matching(&mut self, server: usize, zxid: Zxid, disk: &Disk) -> Held {
         let before = disk.log().last().map(|logged| logged.zxid);
         let covered = disk.snapshot().unwrap_or(Zxid::ZERO);
@@ -118,7 +119,7 @@ impl Monitor {
         Err(broken("i05_log_matching", text))
     }
 
-    /// 6: a log ascends.
+    /// Invariant 6: the zxids in a log are strictly increasing.
     pub(super) fn i06_the_log_ascends(&self, server: usize, zxid: Zxid, disk: &Disk) -> Held {
         match disk.log().last() {
             Some(last) if last.zxid >= zxid => {
@@ -129,7 +130,7 @@ impl Monitor {
         }
     }
 
-    /// 8: every txn in a log was proposed by the established leader of its epoch.
+    /// Invariant 8: every transaction in a log was proposed by the established leader of its epoch.
     pub(super) fn i08_integrity(
         &self,
         server: usize,
@@ -148,7 +149,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 19: after a cut, nothing above it is left anywhere on the disk.
+    /// Invariant 19: after a truncation, no newer data remains anywhere on the disk.
     pub(super) fn i19_nothing_is_left_above_a_cut(
         &self,
         server: usize,
@@ -156,7 +157,8 @@ impl Monitor {
         recovered: &Recovered,
         disk: &Disk,
     ) -> Held {
-        // A log that cannot be cut there stays as it is, and its server asks for a database.
+        // If the log cannot be truncated that far, it is unchanged and the server requests a
+        // snapshot.
         if !disk.reaches(cut) {
             return Ok(());
         }
@@ -169,7 +171,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 20: a restart never goes back to a state before a received database.
+    /// Invariant 20: a server never restarts in a state older than a snapshot received from a
+    /// leader.
     pub(super) fn i20_a_received_database_stays(&self, server: usize, last: Zxid) -> Held {
         let received = self.servers[server].received;
         if last < received {
@@ -179,8 +182,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 21: the state loaded from disk equals that of all servers at that zxid, and every digest on
-    /// the way matches.
+    /// Invariant 21: the state loaded from disk equals the state served at that zxid, and all
+    /// digests match during replay.
     pub(super) fn i21_restart_equivalence(&self, server: usize, recovered: &Recovered) -> Held {
         let zxid = recovered.tree.last_zxid();
         if let Some(mismatches) = recovered.mismatches {

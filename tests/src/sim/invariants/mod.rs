@@ -1,9 +1,9 @@
-//! The invariants, checked after every step: one function for each, named by its number.
+//! Checks the protocol's invariants after every step.
 //!
-//! The monitor sees what a server hands to its disk and to the network, what is durable, and what
-//! the replica shows; it trusts no server. Numbers follow the list of the protocol's invariants
-//! (`tests/README.md`). 26 is the certificate at the end of a run, 27 the part of a run in
-//! which everything must recover, 29 what must hold from then on.
+//! The monitor observes each server's disk writes, network traffic and visible state instead of
+//! trusting its reports. Each check is named after its invariant's number in `tests/README.md`.
+//! Some are implemented elsewhere, such as 26 (the client history), 27 (recovery after the faults)
+//! and 29 (liveness after recovery).
 
 mod history;
 mod replay;
@@ -20,11 +20,11 @@ use super::disk::{Disk, Done};
 use super::net::End;
 use wire::Wire;
 
-/// An invariant that does not hold.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
     pub name: &'static str,
-    /// What was seen.
+    /// A description of the observed behavior.
     pub text: String,
 }
 
@@ -33,37 +33,40 @@ pub fn broken(name: &'static str, text: String) -> Broken {
     Broken { name, text }
 }
 
-/// Whether it holds.
+/// The result of checking an invariant.
 pub type Held<T = ()> = Result<T, Broken>;
 
-/// What is known of a server.
+/// The monitor's observations of one server.
 #[derive(Clone, Debug, Default)]
 struct Known {
     epochs: Epochs,
-    /// The newest txn that it acknowledged, unless its log was cut or replaced since.
+    /// The newest acknowledged zxid. It is reset when the log is truncated or replaced.
     acked: Zxid,
-    /// The zxid of the last database that it received, unless its log was cut since.
+    /// The zxid of the last snapshot received from a leader. A truncation can lower it.
     received: Zxid,
-    /// What it served last, on this boot; the zxid of the tree.
+    /// The zxid of the tree that the current process last served.
     served: Option<Zxid>,
-    /// The epoch that it led after its last step.
+    /// The epoch that the server was leading after its last step.
     led: Option<i64>,
-    /// Its disk was wiped: txns up to this zxid count as present until it has them again.
+    /// After a disk wipe, transactions up to this zxid count as durable until the server catches
+    /// up.
     excused: Zxid,
-    /// The version of the configuration in force.
+    /// The version of the active membership.
     version: i64,
-    /// Its disk was lost once.
+    /// Whether the server's disk has ever been wiped.
     wiped: bool,
-    /// How often its log was cut or replaced.
+    /// The number of times that the log was truncated or replaced.
     rewrites: u64,
-    /// The leader that it follows, or followed last; on this boot.
+    /// The leader that the current process most recently followed.
     leader: Option<i64>,
-    /// The leader whose database its disk last refused, and when; on this boot.
+    /// The leader whose snapshot the current process last failed to write, and the time of the
+    /// failure.
     refused: Option<(i64, i64)>,
 }
 
 impl Known {
-    /// Voids its acknowledgements if its log was cut or replaced since.
+    /// Forgets the server's acknowledgments if its log was truncated or replaced since the last
+    /// call.
     fn look_at(&mut self, disk: &Disk) {
         if self.rewrites != disk.rewrites() {
             (self.rewrites, self.acked) = (disk.rewrites(), Zxid::ZERO);
@@ -71,53 +74,53 @@ impl Known {
     }
 }
 
-/// A txn that was proposed.
+/// A transaction that was proposed.
 #[derive(Clone, Debug)]
 pub struct Proposed {
     pub txn: Rc<[u8]>,
-    /// When it was made.
+    /// The simulated time of the proposal.
     pub at_ms: i64,
-    /// The txn before it in its leader's log.
+    /// The preceding zxid in the leader's log.
     pred: Zxid,
-    /// The version of the configuration whose quorum commits it.
+    /// The version of the membership whose quorum must commit the transaction.
     config: i64,
-    /// For a reconfig, the version of the other configuration whose quorum is needed.
+    /// The previous membership version. A reconfig needs a quorum of that membership too.
     before: i64,
 }
 
-/// What was seen so far.
+/// The observer that records the servers' behavior and checks it against the invariants.
 #[derive(Debug)]
 pub struct Monitor {
-    /// Every configuration that was proposed or came into force, by version.
+    /// Every membership that was proposed or activated, by version.
     configs: BTreeMap<i64, Members>,
-    /// The newest one that came into force somewhere.
+    /// The newest membership version that any server has activated.
     in_force: i64,
-    /// Epochs whose leader was seen to have the history on a quorum.
+    /// The epochs in which a quorum has synchronized with the leader.
     established: BTreeSet<i64>,
     servers: Vec<Known>,
-    /// Every txn ever logged.
+    /// Every transaction ever logged.
     pub proposed: BTreeMap<Zxid, Proposed>,
     /// The newest counter proposed in each epoch.
     counters: BTreeMap<i64, u32>,
-    /// The txns that were ever served, in order.
+    /// The transactions that were ever served, in order.
     pub chain: Vec<Zxid>,
     /// Digest of every state that was ever served, by the zxid of the tree.
     pub digests: BTreeMap<Zxid, u64>,
     /// The established leader of each epoch.
     leaders: BTreeMap<i64, usize>,
-    /// The server that offered each epoch, and so chose it with a quorum.
+    /// The server that sent NEWLEADER for each epoch.
     choosers: BTreeMap<i64, usize>,
-    /// Sessions that ended, with the zxid.
+    /// The zxid at which each closed session ended.
     ended: BTreeMap<i64, Zxid>,
     wire: Wire,
-    /// A zxid may name two states in this run, so nothing is checked that relies on zxids.
+    /// Whether zxid-based checks are disabled because a zxid can identify two states in this run.
     is_off: bool,
-    /// Two connections of a session may use the same xid.
+    /// Whether two connections of a session may use the same xid.
     xids_repeat: bool,
 }
 
 impl Monitor {
-    /// Nothing was seen yet.
+    /// Creates a monitor for `count` servers with the given initial membership.
     pub fn new(members: Members, count: usize, is_off: bool, xids_repeat: bool) -> Monitor {
         Monitor {
             configs: BTreeMap::from([(0, members)]),
@@ -137,8 +140,8 @@ impl Monitor {
         }
     }
 
-    /// A server has read its disk. The configuration of its settings is the one that was in force
-    /// there, unless it had no place in that.
+    /// Checks the state that a server loaded at startup. `config` contains the server's last active
+    /// membership, unless that membership excluded the server.
     pub fn on_start(
         &mut self,
         server: usize,
@@ -158,31 +161,33 @@ impl Monitor {
         self.i22_versions_never_decrease(server, disk, config)
     }
 
-    /// A server's process has ended.
+    /// Records that a server's process has exited.
     pub fn on_stop(&mut self, server: usize, disk: &Disk) -> Held {
         if self.is_off {
             return Ok(());
         }
         let known = &mut self.servers[server];
         (known.served, known.leader, known.refused) = (None, None, None);
-        // A later database may be complete and not reported yet. Its zxid can be a lower one.
+        // A more recently received snapshot may be durable but unreported, and its zxid can be
+        // lower.
         if known.rewrites != disk.rewrites() {
             known.received = known.received.min(disk.snapshot().unwrap_or(Zxid::ZERO));
         }
-        // The power may fail between the cut and its report.
+        // The power may fail after a truncation but before it is reported.
         self.servers[server].look_at(disk);
         self.i01_epochs_never_decrease(server, disk)
     }
 
-    /// A server lost its disk, and everything that it promised.
+    /// Records that a server has lost its disk, including its promises and acknowledgments.
     pub fn on_wipe(&mut self, server: usize, disk: &Disk) {
         let excused = disk.durable_last().max(self.servers[server].excused);
-        // The configuration is stored with the settings, not with the data.
+        // The membership survives in the configuration file.
         let version = self.servers[server].version;
         self.servers[server] = Known { excused, version, wiped: true, ..Known::default() };
     }
 
-    /// A leader is about to log a txn. It may have begun to serve its history in the same step.
+    /// Updates the served transactions before a leader's first proposal, because the leader may
+    /// have started serving in the same step.
     pub fn on_proposing(&mut self, server: usize, leader: &Replica, zxid: Zxid) -> Held {
         if zxid.counter() == 1 && !self.is_off {
             self.i09_total_order(server, leader)?;
@@ -190,7 +195,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// A server logs a txn. Returns the bytes that all servers share.
+    /// Checks a transaction that a server appends to its log, and returns a shared copy of its
+    /// bytes.
     pub fn on_append(
         &mut self,
         server: usize,
@@ -214,7 +220,7 @@ impl Monitor {
         Ok(shared.txn)
     }
 
-    /// The disk has done something. True when less may be durable than before.
+    /// Checks a completed disk operation. Returns true if it may have removed durable data.
     pub fn on_disk(&mut self, server: usize, done: &Done, disk: &Disk, now_ms: i64) -> Held<bool> {
         if self.is_off {
             return Ok(false);
@@ -257,8 +263,8 @@ impl Monitor {
         }
     }
 
-    /// A configuration comes into force on a server. True when it is new and changes the servers,
-    /// not only the version.
+    /// Checks a membership that a server activates. Returns true if it is new and changes more than
+    /// the version.
     pub fn on_members(&mut self, server: usize, members: &Members) -> Held<bool> {
         if self.is_off {
             return Ok(false);
@@ -269,17 +275,19 @@ impl Monitor {
         Ok(newer && !before.same_servers(members))
     }
 
-    /// The newest configuration that came into force anywhere: it cannot be undone.
+    /// Returns the newest membership that any server has activated. It can no longer be rolled
+    /// back.
     pub fn newest_members(&self) -> &Members {
         &self.configs[&self.in_force]
     }
 
-    /// Whether a server is the only voter of a list that is proposed or in force.
+    /// Returns whether a server is the only voter in a proposed or active membership.
     pub fn may_vote_alone(&self, server: usize) -> bool {
         self.configs.range(self.in_force..).any(|(_, list)| list.voters().eq([server as i64 + 1]))
     }
 
-    /// A replica was stepped. True when something is served that was not served before.
+    /// Checks a replica after a step. Returns true if it serves a transaction that no server served
+    /// before.
     pub fn on_step(&mut self, server: usize, replica: &Replica, serving: bool) -> Held<bool> {
         if self.is_off {
             return Ok(false);
@@ -304,19 +312,19 @@ impl Monitor {
         Ok(grew)
     }
 
-    /// The newest epoch that had a leader.
+    /// Returns the newest epoch that had a leader.
     pub fn newest_epoch(&self) -> i64 {
         self.leaders.last_key_value().map_or(0, |(epoch, _)| *epoch)
     }
 
-    /// A connection between servers is dialed.
+    /// Records a new connection between two servers.
     pub fn on_dial(&mut self, from: End, to: End, port: Port) {
         if port == Port::Quorum {
             self.wire.dialed(from, to);
         }
     }
 
-    /// A server sends bytes to another one.
+    /// Checks the bytes that a server sends to a peer.
     pub fn on_sent(&mut self, from: End, to: End, port: Port, bytes: &[u8], disk: &Disk) -> Held {
         if self.is_off {
             return Ok(());
@@ -327,19 +335,19 @@ impl Monitor {
         }
     }
 
-    /// Checks that every txn ever served is durable on a quorum.
+    /// Checks that every transaction ever served is durable on a quorum.
     pub fn durability<'d>(&self, disks: impl Iterator<Item = &'d Disk>) -> Held {
         self.i12_durability(disks)
     }
 
-    /// A server writes a log line.
+    /// Checks a message that a server logs.
     pub fn on_log(&mut self, server: usize, line: &str, now_ms: i64) -> Held {
         self.i30_who_has_no_room_pauses(server, line, now_ms)?;
         self.i28_nothing_is_out_of_phase(server, line)
     }
 
-    /// Whether the voters among these servers (by number) are a quorum of that configuration.
-    /// Counted here independently, because the servers' own quorum logic is under test.
+    /// Returns whether the given servers form a quorum of a membership version. This deliberately
+    /// reimplements the rule, because the servers' quorum logic is under test.
     fn is_quorum(&self, version: i64, servers: impl Iterator<Item = usize>) -> bool {
         let members = &self.configs[&version];
         let sids: BTreeSet<i64> = servers.map(|server| server as i64 + 1).collect();
@@ -356,7 +364,7 @@ impl Monitor {
     }
 }
 
-/// A server's name in messages.
+/// Returns the name used for a server in messages.
 fn name(server: usize) -> String {
     format!("S{}", server + 1)
 }

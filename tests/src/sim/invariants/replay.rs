@@ -1,4 +1,4 @@
-//! Checks the state of a starting server after every txn that it replays.
+//! Checks the state of a starting server after every transaction that it replays.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use zk_wire::StatPersisted;
 use super::{Broken, Held, Monitor, broken, name};
 use crate::sim::disk::{Disk, Logged};
 
-/// The znodes that a txn changes, with their parents.
+/// Collects the paths of the znodes that a transaction changes, including affected parents.
 fn touched(body: &Body<'_>, paths: &mut Vec<String>) {
     let mut both = |path: &str| {
         let parent = &path[..path.rfind('/').unwrap_or(0)];
@@ -26,7 +26,7 @@ fn touched(body: &Body<'_>, paths: &mut Vec<String>) {
     }
 }
 
-/// Whether a field decreased that must not decrease while a znode lives.
+/// Returns whether a version or zxid of the same znode has decreased.
 fn goes_back(old: &StatPersisted, new: &StatPersisted) -> bool {
     let same = old.czxid == new.czxid;
     let versions = new.version < old.version || new.aversion < old.aversion;
@@ -36,7 +36,7 @@ fn goes_back(old: &StatPersisted, new: &StatPersisted) -> bool {
         || new.mzxid < old.mzxid)
 }
 
-/// Whether a stat contradicts itself or its place in the log.
+/// Returns whether a stat is inconsistent or refers to a zxid after `last`.
 fn is_odd(stat: &StatPersisted, last: i64) -> bool {
     let newest = stat.czxid.max(stat.mzxid).max(stat.pzxid);
     let fits = stat.mzxid >= stat.czxid && stat.pzxid >= stat.czxid && newest <= last;
@@ -57,7 +57,7 @@ impl Replay<'_> {
     }
 
     fn stat(&mut self, path: String, stat: StatPersisted, last: i64) {
-        // Configurations are written there without a txn, too.
+        // The membership under `/zookeeper` can change without a transaction.
         if path.starts_with("/zookeeper") {
             return;
         }
@@ -103,8 +103,8 @@ impl Replay<'_> {
 }
 
 impl Monitor {
-    /// 21, 22: wherever the log had ended, a start would find the common state at that zxid, with each
-    /// multi whole or absent; and no version, cversion or pzxid decreases on the way.
+    /// Invariants 21 and 22: replaying any prefix of the log yields the state served at that zxid,
+    /// with each multi applied atomically. No version, cversion or pzxid decreases during replay.
     pub(super) fn i22_versions_never_decrease(
         &self,
         server: usize,

@@ -1,4 +1,5 @@
-//! What servers serve: one leader, one order, one state, and on the disks of a quorum.
+//! Checks that the servers agree on the leader, the transaction order and the tree, and that served
+//! data is durable on a quorum.
 
 use zk_core::Replica;
 use zk_core::txn::{Body, Txn};
@@ -8,7 +9,7 @@ use super::{Held, Monitor, broken, name};
 use crate::sim::disk::Disk;
 
 impl Monitor {
-    /// 2: an epoch has one established leader.
+    /// Invariant 2: an epoch has one established leader.
     pub(super) fn i02_one_leader(&mut self, server: usize, leads: Option<i64>) -> Held {
         let Some(epoch) = leads else { return Ok(()) };
         let first = *self.leaders.entry(epoch).or_insert(server);
@@ -19,7 +20,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 7: trees that are served at the same zxid are equal.
+    /// Invariant 7: trees that are served at the same zxid are equal.
     pub(super) fn i07_equal_trees(&mut self, server: usize, replica: &Replica) -> Held {
         let (zxid, digest) = (replica.tree().last_zxid(), replica.tree().digest());
         let known = *self.digests.entry(zxid).or_insert(digest);
@@ -30,14 +31,15 @@ impl Monitor {
         Ok(())
     }
 
-    /// 9: all servers serve the same txns in the same order. True when there are new ones.
+    /// Invariant 9: all servers serve the same transactions in the same order. Returns true if any
+    /// are served for the first time.
     pub(super) fn i09_total_order(&mut self, server: usize, replica: &Replica) -> Held<bool> {
         let bad =
             |text: String| Err(broken("i09_total_order", format!("{}: {text}", name(server))));
         let last = self.chain.last().copied().unwrap_or(Zxid::ZERO);
         let applied = replica.applied_txn();
         if applied.counter() == 0 {
-            // A database that was sent before the first txn of its epoch, or nothing at all.
+            // The tree is empty, or came from a snapshot sent before the epoch's first transaction.
             return Ok(false);
         }
         if applied <= last {
@@ -46,7 +48,7 @@ impl Monitor {
                 Err(_) => bad(format!("{applied} is served, and is none of what is, up to {last}")),
             };
         }
-        // New txns may have come in a received database: only the list of proposals has them all.
+        // New transactions may have arrived in a snapshot, so look them up among the proposals.
         let mut fresh = Vec::new();
         let mut at = applied;
         while at > last {
@@ -70,7 +72,7 @@ impl Monitor {
         Ok(true)
     }
 
-    /// 10: a server never goes back, epochs follow each other.
+    /// Invariant 10: the zxid that a server serves never decreases.
     pub(super) fn i10_primary_order(&self, server: usize, before: Option<Zxid>, at: Zxid) -> Held {
         match before {
             Some(before) if at < before => {
@@ -81,7 +83,7 @@ impl Monitor {
         }
     }
 
-    /// Also 10: the served txns of each leader are a prefix of its txns, without holes.
+    /// Invariant 10: the transactions served in each epoch are a gapless prefix of its proposals.
     fn i10_no_holes(&self) -> Held {
         let fresh = self.chain.len().saturating_sub(64);
         for pair in self.chain[fresh..].windows(2) {
@@ -97,7 +99,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 11: before a leader proposes, it has every txn that any server ever served.
+    /// Invariant 11: before a leader proposes, it has every transaction that any server ever
+    /// served.
     pub(super) fn i11_primary_integrity(
         &self,
         server: usize,
@@ -116,7 +119,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 12: every txn ever served is durable on a quorum, at every later time.
+    /// Invariant 12: every transaction ever served is durable on a quorum, at every later time.
     pub(super) fn i12_durability<'d>(&self, disks: impl Iterator<Item = &'d Disk>) -> Held {
         let Some(last) = self.chain.last().copied() else { return Ok(()) };
         let have = disks
@@ -132,7 +135,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 18: configurations have one text for each version, and a server never goes back.
+    /// Invariant 18: each version identifies one membership, and a server's version never
+    /// decreases.
     pub(super) fn i18_configurations_go_forward(
         &mut self,
         server: usize,
@@ -150,8 +154,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 23: the txns that a leader keeps for lagging learners are the tail of the served txns,
-    /// without gaps.
+    /// Invariant 23: the transactions that a leader keeps for lagging learners are the tail of the
+    /// served transactions, without gaps.
     pub(super) fn i23_committed_log_is_the_tail(&self, server: usize, replica: &Replica) -> Held {
         let bad = |text: String| {
             Err(broken("i23_committed_log_is_the_tail", format!("{}: {text}", name(server))))
@@ -167,7 +171,7 @@ impl Monitor {
         let Ok(mut place) = self.chain.binary_search(&newest) else {
             return bad(format!("{newest} is kept and was never served"));
         };
-        // Older txns were checked when they were new.
+        // Older transactions were checked when they were new.
         for zxid in kept.take(8) {
             if place == 0 || self.chain[place - 1] != zxid {
                 return bad(format!("{zxid} is kept where {:?} is due", self.chain.get(place)));
@@ -177,7 +181,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 25: an ephemeral znode has a session, and is deleted with it.
+    /// Invariant 25: an ephemeral znode has a session, and is deleted with it.
     pub(super) fn i25_sessions_own_ephemerals(&self, server: usize, replica: &Replica) -> Held {
         let tree = replica.tree();
         let at = tree.last_zxid();

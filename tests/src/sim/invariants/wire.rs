@@ -1,4 +1,4 @@
-//! Invariants of the messages between servers, parsed from the bytes as they are sent.
+//! Parses the traffic between servers and checks the invariants of the quorum protocol.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,10 +12,10 @@ use super::{Held, Monitor, Proposed, broken, name};
 use crate::sim::disk::Disk;
 use crate::sim::net::End;
 
-/// The end of a database in a stream.
+/// The marker that ends a snapshot transfer.
 const DATABASE_END: &[u8] = b"\0\0\0\x0aBenWasHere";
 
-/// A connection of the quorum port, keyed by the end that dialed.
+/// The observed protocol state of a connection between a learner and its leader.
 #[derive(Debug, Default)]
 pub(super) struct Talk {
     learner: usize,
@@ -31,7 +31,7 @@ pub(super) struct Talk {
     serving: bool,
     /// The end of the history that was sent before NEWLEADER.
     history_end: Zxid,
-    /// The newest proposal, or what was sent in its place.
+    /// The zxid of the latest proposal, TRUNC or SNAP.
     proposed: Zxid,
     uncommitted: VecDeque<Zxid>,
     committed: Zxid,
@@ -41,11 +41,11 @@ pub(super) struct Talk {
     handed: usize,
     /// The zxids of the writes that were answered.
     answered: Vec<Zxid>,
-    /// Syncs, each with the number of writes before it.
+    /// For each pending sync, the number of writes that were forwarded before it.
     syncs: VecDeque<usize>,
 }
 
-/// A connection of the election port, one direction.
+/// One direction of a connection on the election port.
 #[derive(Debug, Default)]
 struct Votes {
     bytes: Vec<u8>,
@@ -61,21 +61,21 @@ pub(super) struct Wire {
     promised: BTreeMap<(i64, usize), BTreeSet<usize>>,
     /// The zxid that each server has acknowledged as durable, by epoch.
     acks: BTreeMap<i64, BTreeMap<usize, Zxid>>,
-    /// How often a server was sent the database.
+    /// The number of snapshots sent to each server.
     databases: BTreeMap<usize, usize>,
-    /// The newest round of an election in which a server was seen, with its boot.
+    /// The boot count and election round of each server's latest vote for itself.
     rounds: BTreeMap<usize, (u64, i64)>,
 }
 
 impl Wire {
     pub fn dialed(&mut self, from: End, to: End) {
-        // A learner has one leader: messages on an older connection are void.
+        // A learner has only one leader, so its older connections no longer matter.
         self.talks.retain(|_, talk| talk.learner != from.server);
         let talk = Talk { learner: from.server, leader: to.server, ..Talk::default() };
         self.talks.insert(from, talk);
     }
 
-    /// The servers that accepted the offer of an epoch, besides its leader.
+    /// Returns the servers that acknowledged NEWLEADER in an epoch.
     pub fn followers_of(&self, epoch: i64) -> Vec<usize> {
         self.acks.get(&epoch).map(|acks| acks.keys().copied().collect()).unwrap_or_default()
     }
@@ -95,7 +95,7 @@ impl Monitor {
             if !up && talk.in_database {
                 let end = rest.windows(DATABASE_END.len()).position(|at| at == DATABASE_END);
                 let Some(end) = end else {
-                    // The end may come in two parts.
+                    // The end marker may be split across two sends.
                     used += rest.len().saturating_sub(DATABASE_END.len());
                     break;
                 };
@@ -129,7 +129,8 @@ impl Monitor {
             kind::OBSERVERINFO => talk.observer = true,
             kind::ACKEPOCH => {
                 self.i13_the_epoch_is_promised_on_disk(talk, disk)?;
-                // -1: the epoch was promised before, perhaps to another leader.
+                // A value of -1 means that the epoch was already promised, possibly to another
+                // leader.
                 if packet.data != Some(&(-1i32).to_be_bytes()[..]) {
                     self.i02_a_promise_is_given_once(talk)?;
                 }
@@ -175,7 +176,8 @@ impl Monitor {
             kind::LEADERINFO => {
                 talk.epoch = zxid.epoch();
                 if talk.serving {
-                    // A leader continues in its next epoch: its proposals are the new history.
+                    // In an epoch rollover, the proposals sent so far become the new epoch's
+                    // history.
                     (talk.offered, talk.took_offer) = (false, false);
                     talk.history_end = talk.history_end.max(talk.proposed);
                 }
@@ -191,7 +193,7 @@ impl Monitor {
             kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE => {
                 let mut txn = packet.data.unwrap_or_default();
                 if packet.kind == kind::INFORMANDACTIVATE {
-                    // Skip the id of the next leader, which precedes the txn.
+                    // Skip the id of the next leader, which precedes the transaction.
                     txn = txn.get(8..).unwrap_or_default();
                 }
                 self.i16_proposals_are_in_order(talk, zxid, txn)?;
@@ -228,7 +230,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 2: a server promises an epoch to one leader only.
+    /// Invariant 2: a server promises an epoch to one leader only.
     fn i02_a_promise_is_given_once(&mut self, talk: &Talk) -> Held {
         let to = (talk.epoch, talk.leader);
         let others = self.wire.promised.range((talk.epoch, 0)..=(talk.epoch, usize::MAX));
@@ -244,12 +246,13 @@ impl Monitor {
         Ok(())
     }
 
-    /// 2: an epoch is entered when a quorum has promised it, and with one leader.
+    /// Invariant 2: only one leader enters an epoch, and only after a quorum has promised that
+    /// epoch.
     fn i02_a_quorum_has_promised(&mut self, talk: &Talk) -> Held {
         let promised = self.wire.promised.get(&(talk.epoch, talk.leader));
         let all: Vec<usize> = promised.into_iter().flatten().copied().collect();
         let version = self.servers[talk.leader].version;
-        // A later learner finds the epoch entered already, and perhaps another configuration.
+        // Check the quorum only once, because the membership may change before later learners join.
         let entered = self.choosers.contains_key(&talk.epoch);
         if !entered && !self.is_quorum(version, all.iter().copied().chain([talk.leader])) {
             let who = name(talk.leader);
@@ -265,7 +268,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 2: a leader is established when a quorum has its history.
+    /// Invariant 2: a leader is established when a quorum has its history.
     pub(super) fn i02_a_quorum_has_the_history(&mut self, leader: usize, epoch: i64) -> Held {
         if !self.established.insert(epoch) {
             return Ok(());
@@ -279,7 +282,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 13: the promise is on disk before it is given.
+    /// Invariant 13: the accepted epoch is durable before ACKEPOCH is sent.
     fn i13_the_epoch_is_promised_on_disk(&self, talk: &Talk, disk: &Disk) -> Held {
         if disk.epochs().accepted < talk.epoch {
             let (who, have) = (name(talk.learner), disk.epochs());
@@ -289,7 +292,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 13: the leader's history is on disk, and then the epoch, before NEWLEADER is acknowledged.
+    /// Invariant 13: the leader's history and the current epoch are durable before NEWLEADER is
+    /// acknowledged.
     fn i13_the_history_is_on_disk(&self, talk: &Talk, zxid: Zxid, disk: &Disk) -> Held {
         let end = talk.history_end;
         let have = end.counter() == 0 || disk.has(end);
@@ -304,7 +308,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 13: a txn, and all before it, is on disk before it is acknowledged.
+    /// Invariant 13: a transaction and its predecessors are durable before it is acknowledged.
     fn i13_a_txn_is_on_disk_before_its_ack(&self, talk: &Talk, zxid: Zxid, disk: &Disk) -> Held {
         if !disk.has(zxid) {
             let last = disk.durable_last();
@@ -314,7 +318,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 15: no proposal is acknowledged before NEWLEADER is, and each once, in order.
+    /// Invariant 15: proposals are acknowledged once each, in order, and only after NEWLEADER.
     fn i15_the_offer_is_taken_first(&self, talk: &Talk, zxid: Zxid) -> Held {
         if !talk.took_offer || zxid <= talk.acked {
             let acked = talk.acked;
@@ -324,7 +328,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 3, 4: the proposals of a connection are consecutive, with the same content everywhere.
+    /// Invariants 3 and 16: the proposals on a connection match the logged transactions and are
+    /// consecutive.
     fn i16_proposals_are_in_order(&self, talk: &Talk, zxid: Zxid, txn: &[u8]) -> Held {
         if self.proposed.get(&zxid).is_none_or(|known| *known.txn != *txn) {
             let text = format!("{}: {zxid} is sent with another content", name(talk.leader));
@@ -340,7 +345,7 @@ impl Monitor {
         Ok(())
     }
 
-    /// 16: a commit is for the oldest open proposal of the connection.
+    /// Invariant 16: a commit is for the oldest open proposal of the connection.
     fn i16_commits_follow_proposals(&self, talk: &mut Talk, zxid: Zxid) -> Held {
         let oldest = talk.uncommitted.pop_front();
         if oldest != Some(zxid) {
@@ -350,12 +355,12 @@ impl Monitor {
         Ok(())
     }
 
-    /// 17: a txn is committed only when a quorum has acknowledged it.
+    /// Invariant 17: a transaction is committed only when a quorum has acknowledged it.
     fn i17_a_quorum_commits(&self, talk: &Talk, zxid: Zxid, disk: &Disk) -> Held {
         let acks = self.wire.acks.get(&talk.epoch);
         let acks = acks.into_iter().flatten().filter(|(_, acked)| **acked >= zxid);
         let mut have: Vec<usize> = acks.map(|(server, _)| *server).collect();
-        // Txns that an earlier leader committed are part of the history that a quorum has.
+        // Transactions that an earlier leader committed are part of the history that a quorum has.
         if disk.has(zxid) {
             have.push(talk.leader);
         }
@@ -369,7 +374,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 24: each write that a learner forwards becomes one txn, in the order of forwarding.
+    /// Invariant 24: each write that a learner forwards becomes one transaction, in the order of
+    /// forwarding.
     fn i24_writes_are_answered_in_order(&self, talk: &mut Talk, zxid: Zxid, txn: &[u8]) -> Held {
         let Ok(header) = TxnHeader::decode(&mut Reader::new(txn)) else { return Ok(()) };
         let key = (header.session, header.cxid);
@@ -380,7 +386,7 @@ impl Monitor {
                 talk.answered.push(zxid);
                 Ok(())
             }
-            // It may be the txn of another connection.
+            // The transaction may belong to another connection that used the same xid.
             Some(_) if self.xids_repeat => Ok(()),
             Some(place) => {
                 let text =
@@ -390,7 +396,8 @@ impl Monitor {
         }
     }
 
-    /// 24: a sync is answered after the commits of the writes that were forwarded before it.
+    /// Invariant 24: a sync is answered after the commits of the writes that were forwarded before
+    /// it.
     fn i24_syncs_are_answered_in_order(&self, talk: &mut Talk) -> Held {
         let done = talk.answered.len();
         let before = talk.syncs.pop_front();
@@ -405,17 +412,17 @@ impl Monitor {
         Ok(())
     }
 
-    /// Whether a leader is still sending a database to a learner.
+    /// Returns whether a learner is still synchronizing from a leader's snapshot.
     pub fn sends_database(&self, to: &End) -> bool {
         self.wire.talks.get(to).is_some_and(|talk| talk.by_database && !talk.serving)
     }
 
-    /// How often a server was sent the database.
+    /// Returns the number of snapshots that were sent to a server.
     pub fn databases_sent_to(&self, server: usize) -> usize {
         self.wire.databases.get(&server).copied().unwrap_or(0)
     }
 
-    /// 24: when all is quiet, nothing waits.
+    /// Invariant 24: no forwarded request is pending once the ensemble is idle.
     pub fn i24_nothing_waits(&self, lives: impl Fn(&End) -> bool) -> Held {
         let talks = self.wire.talks.iter().filter(|(end, talk)| talk.serving && lives(end));
         for (_, talk) in talks {
@@ -454,8 +461,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 14: no server votes for itself with more than is on its disk, nor with less than it has
-    /// acknowledged.
+    /// Invariant 14: when a server votes for itself, its zxid is no newer than its durable data and
+    /// no older than its last acknowledgment.
     fn i14_votes_are_true(&mut self, from: End, frame: &[u8], disk: &Disk) -> Held {
         use zk_core::zab::election::State;
         let server = from.server;
@@ -480,7 +487,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 28: among our own servers, none receives an unexpected packet.
+    /// Invariant 28: a zk-agent server never receives an unexpected packet from another zk-agent
+    /// server.
     pub(super) fn i28_nothing_is_out_of_phase(&self, server: usize, line: &str) -> Held {
         const CONTRADICTIONS: [&str; 12] = [
             "packet ",
@@ -504,8 +512,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// 30: a learner that could not write a leader's database does not ask that leader again at
-    /// once: each attempt costs the leader a whole transfer.
+    /// Invariant 30: a learner that failed to write a leader's snapshot backs off before it
+    /// retries, because each attempt costs the leader a full transfer.
     pub(super) fn i30_who_has_no_room_pauses(
         &mut self,
         server: usize,

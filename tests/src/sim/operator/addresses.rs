@@ -1,4 +1,4 @@
-//! Hosts get new addresses, and a server behind NAT knows the others by different ones.
+//! Simulates address changes, and servers behind NAT that reach their peers at different addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +8,9 @@ use crate::sim::{World, line};
 
 #[derive(Default)]
 pub(super) struct HostNames {
-    /// How often each server has moved. Its earlier names lead nowhere.
+    /// The number of times that each server has moved. Its previous names no longer resolve.
     moves: BTreeMap<usize, usize>,
-    /// The servers that reach the others only by their outer names.
+    /// The servers that can reach their peers only by external names.
     pub behind_nat: BTreeSet<usize>,
 }
 
@@ -25,7 +25,7 @@ impl HostNames {
     }
 }
 
-/// The same membership, with the host that `name` gives each server.
+/// Returns a copy of the membership with each host replaced by the result of `name`.
 pub(super) fn with_hosts(members: &Members, name: impl Fn(usize) -> String) -> Members {
     let lines = members.servers.keys().map(|sid| {
         let server = *sid as usize - 1;
@@ -36,7 +36,7 @@ pub(super) fn with_hosts(members: &Members, name: impl Fn(usize) -> String) -> M
 }
 
 impl World {
-    /// The server to which one of these addresses leads for `from`.
+    /// Returns the server that `from` reaches at the first address that resolves.
     pub(in crate::sim) fn resolve(
         &self,
         from: usize,
@@ -48,7 +48,8 @@ impl World {
             .find_map(|(host, _)| (0..self.servers.len()).find(|to| names.name(*to, from) == *host))
     }
 
-    /// A membership as the invariants compare it. Once hosts have moved, servers may differ in addresses.
+    /// Returns the membership with its original host names, so that invariants can compare it
+    /// across servers that use different addresses.
     pub(in crate::sim) fn with_first_hosts(&self, members: &Members) -> Members {
         let names = &self.operator.names;
         if names.moves.is_empty() && names.behind_nat.is_empty() {
@@ -57,15 +58,16 @@ impl World {
         with_hosts(members, |server| format!("host{}", server + 1))
     }
 
-    /// Writes the present addresses into a server's file, and returns its membership.
+    /// Writes the current addresses to a server's configuration file and returns the updated
+    /// membership.
     pub(super) fn update_addresses(&mut self, server: usize) -> Members {
         let file = &mut self.servers[server].member().members;
         *file = with_hosts(file, |other| self.operator.names.name(other, server));
         file.clone()
     }
 
-    /// One server or all of them get new addresses, or one is put behind NAT. The others learn of it one
-    /// by one, through a reload or a restart.
+    /// Gives one or all servers new addresses, and sometimes puts one behind NAT. The servers pick
+    /// up the change one at a time, through a reload or a restart.
     pub(super) fn move_hosts(&mut self, server: usize) -> bool {
         let moving = if self.rng.one_in(4) { self.shuffled() } else { vec![server] };
         if self.rng.one_in(3) {

@@ -1,4 +1,4 @@
-//! A server reads its disk, and the core verifies it as at a real start.
+//! Loads a simulated server's disk and runs the core's real startup checks.
 
 use zk_core::bugs::{self, Bug};
 use zk_core::start::Start;
@@ -7,10 +7,10 @@ use zk_core::{Config, Recovered};
 use crate::sim::World;
 
 impl World {
-    /// The settings and the state that a server starts with.
+    /// Returns the configuration and recovered state with which a server starts.
     ///
     /// # Errors
-    /// Why it does not start.
+    /// Returns the reason if the server refuses to start.
     pub(in crate::sim) fn boot(&mut self, server: usize) -> Result<(Config, Recovered), String> {
         let (wall_ms, state) = (self.now_of(server).wall_ms, &mut self.servers[server]);
         state.member().fresh_cluster = u128::from(state.boots) << 8 | (server as u128 + 1);
@@ -49,7 +49,8 @@ impl World {
         Ok((config, recovered))
     }
 
-    /// A start was refused. The operator takes back the change, or puts back a copy of the damaged file.
+    /// Simulates the operator's response to a failed startup, which is to revert the configuration
+    /// change or restore the damaged file.
     pub(in crate::sim) fn undo_change(&mut self, server: usize) {
         let state = &mut self.servers[server];
         (state.is_standalone, state.disk.is_damaged) = (false, false);

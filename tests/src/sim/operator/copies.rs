@@ -1,6 +1,7 @@
-//! A server runs on a copy of a member's disk, beside the original ensemble.
+//! Runs an extra server on a copy of a member's disk, alongside the original ensemble.
 //!
-//! The copy can dial the members, but no address leads to it. Its disk and its connections have no faults.
+//! The copy can connect to the members, but they cannot connect to it. No faults are injected into
+//! its disk or connections.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,26 +14,27 @@ use crate::sim::invariants::broken;
 use crate::sim::net::End;
 use crate::sim::{World, line};
 
-/// How often the copy acts, in ms.
+/// The interval between ticks of the copied server.
 const STEP_MS: i64 = 10;
 
-/// The configuration file of a copy.
+/// The ways in which a copied server can be configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyKind {
-    /// It lists only itself, on another host.
+    /// The copy lists only itself, on a different host.
     Alone,
-    /// It lists only itself, with the line of the original.
+    /// The copy lists only itself, with the original's `server.N` line.
     SameLine,
-    /// It lists all members on other hosts, as when all disks are copied.
+    /// The copy lists all members on different hosts, as when a whole ensemble is cloned.
     WholeEnsemble,
-    /// It was recovered, and still lists the original members.
+    /// The copy went through disaster recovery but still lists the original members.
     Recovered,
-    /// It has the file of the original. Members can tell it from a moved member only while both run.
+    /// The copy uses the original's configuration file. Members can distinguish it from a moved
+    /// member only while the original is also running.
     SameFile,
 }
 
 impl CopyKind {
-    /// Every kind that has no effect, whether or not the original runs.
+    /// The kinds that must be harmless whether or not the original is running.
     pub const ALL: [CopyKind; 4] =
         [CopyKind::Alone, CopyKind::SameLine, CopyKind::WholeEnsemble, CopyKind::Recovered];
 }
@@ -40,9 +42,9 @@ impl CopyKind {
 /// The connections between the copy and the members.
 #[derive(Default)]
 pub(super) struct CopyLinks {
-    /// The copy's end and the port, by the member's end.
+    /// The copy's peer ID and the port, keyed by the member's endpoint.
     ends: BTreeMap<End, (PeerId, Port)>,
-    /// What the members have sent; `None` closes the connection.
+    /// The bytes that members have sent to the copy. `None` means that the connection was closed.
     inbox: VecDeque<(PeerId, Option<Vec<u8>>)>,
     count: u64,
     /// The server id of the copy.
@@ -58,7 +60,7 @@ struct CopiedServer {
 }
 
 impl World {
-    /// Runs a copy of any kind. In half of the cases the original is down meanwhile.
+    /// Runs a copy of a random kind. In half of the cases, the original is stopped first.
     pub(super) fn copy_server(&mut self, server: usize) -> bool {
         let is_ready = (0..self.servers.len()).all(|it| self.is_healthy(it))
             && self.settled_list().is_some_and(|list| list.is_voter(server as i64 + 1));
@@ -76,7 +78,7 @@ impl World {
     /// Runs a server on a copy of a member's disk for `ms`.
     ///
     /// # Panics
-    /// When the copy has an effect on the ensemble.
+    /// Panics if the copy affects the ensemble.
     pub fn run_copy(&mut self, original: usize, kind: CopyKind, ms: i64) {
         self.note(|| format!("a copy of S{} starts, {kind:?}", original + 1));
         let mut copy = self.boot_copy(original, kind);
@@ -84,7 +86,7 @@ impl World {
         self.close_links_of_copy();
     }
 
-    /// An exact copy of a member starts beside it, and keeps running while that member restarts.
+    /// Starts an exact copy of a member and keeps it running while the member restarts.
     pub fn exact_copy_outlasts_its_original() {
         for original in 0..5 {
             let mut world = World::scripted(5, 0, 1);
@@ -100,8 +102,9 @@ impl World {
         }
     }
 
-    /// A member restarts without contact to its leader, and hears an exact copy of the other follower
-    /// before it hears that follower. The two must not form a second quorum.
+    /// Restarts a follower that cannot reach its leader, so that an exact copy of the other
+    /// follower contacts it first. The restarted follower and the copy must not form a second
+    /// quorum.
     pub fn members_restart_beside_an_exact_copy() {
         for (first, delay_ms) in [(0, 0), (1, 0), (0, 50), (1, 50), (0, 700), (1, 700)] {
             let mut world = World::scripted(3, 0, 1);
@@ -237,7 +240,8 @@ impl World {
         }
     }
 
-    /// Takes a member's effect if it concerns a connection of the copy.
+    /// Carries out a member's effect if it targets a connection to the copy. Returns whether it
+    /// did.
     pub(in crate::sim) fn pass_to_copy(
         &mut self,
         server: usize,
@@ -254,7 +258,8 @@ impl World {
         let list = self.servers[server].disk.stored.list.as_ref();
         let is_member = list.is_none_or(|list| list.committed.servers.contains_key(&links.sid));
         match effect {
-            // A refusal is a LEADERINFO too.
+            // LEADERINFO does not imply admission, because a leader also uses it to reject a
+            // learner.
             Effect::SendPeer { bytes: range, .. }
                 if port == Port::Quorum
                     && is_member
@@ -273,7 +278,8 @@ impl World {
         true
     }
 
-    /// 45: a copy on other hosts dials no member, no leader admits a copy, and no member believes one.
+    /// Invariant 45: a copy on different hosts never connects to a member, no leader admits a copy,
+    /// and no member reports a problem because of a copy.
     fn i45_a_copy_has_no_effect(&self, violation: &str) -> ! {
         self.fail(broken("i45_a_copy_has_no_effect", violation.to_owned()))
     }

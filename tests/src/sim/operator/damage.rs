@@ -1,10 +1,11 @@
-//! Files that are damaged or gone.
+//! Simulates damaged and missing data files.
 
 use crate::sim::World;
 use crate::sim::invariants::broken;
 
 impl World {
-    /// Damages the files of one server, which must repair itself; or those of most servers.
+    /// Damages the files of one server, which must then repair itself, or occasionally of a
+    /// majority.
     pub(super) fn damage_files(&mut self, server: usize) -> bool {
         if self.rng.one_in(4) {
             return self.damage_most();
@@ -14,8 +15,9 @@ impl World {
         is_spared
     }
 
-    /// 34: while the intact voters are no quorum, nothing is served and no damaged file changes. Once the
-    /// files load again, as after a faulty version is rolled back, the ensemble goes on.
+    /// Invariant 34: while the intact voters do not form a quorum, no server serves clients or
+    /// changes a damaged file. The ensemble resumes once the files are readable again, such as
+    /// after rolling back a faulty release.
     fn damage_most(&mut self) -> bool {
         let all = self.shuffled();
         let Some(list) = self.settled_list().filter(|_| all.iter().all(|it| self.is_healthy(*it)))
@@ -53,7 +55,7 @@ impl World {
         true
     }
 
-    /// A server starts without its log, as with another `dataLogDir`.
+    /// Restarts a server without its log, as if `dataLogDir` had been changed.
     pub(super) fn lose_log(&mut self, server: usize) -> bool {
         let is_spared = self.take_out(server);
         let disk = &mut self.servers[server].disk;

@@ -1,4 +1,5 @@
-//! The operator edits the list of members, or gives orders.
+//! Simulates an operator who edits the configured membership or requests membership and leader
+//! changes.
 
 use zk_core::order::Order;
 use zk_core::replica::ServerRole;
@@ -7,11 +8,11 @@ use zk_core::{Event, Members};
 use crate::sim::invariants::broken;
 use crate::sim::{World, line};
 
-/// How long a healthy ensemble may take to change its list, in ms.
+/// How long a healthy ensemble may take to change its membership.
 const CHANGE_MS: i64 = 60_000;
 
 impl World {
-    /// A list of any size, in which `anchor` votes.
+    /// Returns a random membership in which `anchor` is a voter.
     fn draw_list(&mut self, anchor: usize) -> Members {
         let count = *self.rng.pick(&[0, 1, 2, 2, 2, 3, 4, 4]);
         let others = self.shuffled().into_iter().filter(|server| *server != anchor).take(count);
@@ -24,7 +25,8 @@ impl World {
         *self.rng.pick(&Vec::from_iter(list.voters())) as usize - 1
     }
 
-    /// Begins to give another list to its servers, in any order. An earlier edit may stay half done.
+    /// Starts to roll out a new membership to the configuration files in random order. Any earlier
+    /// rollout is left unfinished.
     pub(super) fn edit_list(&mut self) -> bool {
         let Some(before) = self.settled_list() else { return false };
         let anchor = self.draw_voter(&before);
@@ -40,7 +42,7 @@ impl World {
             } else if is_in(&list) {
                 self.operator.edits.push_back((server, list.clone()));
             } else if self.rng.one_in(3) {
-                // It is turned off too early, and returns with its old disk.
+                // The removed server is shut down too early and later returns with its old disk.
                 self.shut_down(server);
                 self.start_within(server, 15_000);
             }
@@ -48,7 +50,7 @@ impl World {
         true
     }
 
-    /// Stops a server that no list needs; returns false if one may have begun to.
+    /// Stops a spare server. Returns false if it may have become a voter in the meantime.
     fn take_out_spare(&mut self, server: usize) -> bool {
         self.shut_down(server);
         self.pass(1_100);
@@ -56,7 +58,7 @@ impl World {
         self.settled_list().is_some_and(|list| !list.is_voter(server as i64 + 1))
     }
 
-    /// Edits the next file when that is due, and restarts or reloads its server.
+    /// Applies the next pending file edit when it is due, and restarts or reloads that server.
     pub(in crate::sim) fn continue_edits(&mut self) {
         if self.now_ms >= self.operator.edits_at_ms
             && let Some((server, list)) = self.operator.edits.pop_front()
@@ -72,7 +74,8 @@ impl World {
             // An empty server whose file lists no member with data would begin a new ensemble.
             return;
         };
-        // With reconfigEnabled the operator edits the dynamic file, or by mistake writes server lines.
+        // With reconfigEnabled the operator edits the dynamic file, or by mistake writes server
+        // lines.
         let is_versioned = self.plan.reconfigs && (self.healed || self.now_ms % 3 != 0);
         let list = &list.with_version(if is_versioned { stored.committed.version } else { 0 });
         (state.member().members, state.member().proposed) = (list.clone(), None);
@@ -84,7 +87,7 @@ impl World {
         self.start_within(server, 300);
     }
 
-    /// Asks for another list or another leader through a server.
+    /// Asks a server for a random membership change or leader change.
     pub(super) fn give_order(&mut self, server: usize) -> bool {
         let other = self.rng.below(self.servers.len());
         let order = match self.rng.one_in(2) {
@@ -95,7 +98,8 @@ impl World {
         self.servers[server].serving
     }
 
-    /// Orders a list in which a server votes. Before that is committed, the server's file makes it an observer.
+    /// Requests a membership in which `server` votes. Before the change commits, edits that
+    /// server's configuration file to make it an observer.
     pub(super) fn edit_in_order(&mut self, server: usize) -> bool {
         let (Some(before), Some(leader)) = (self.settled_list(), self.newest_leader()) else {
             return false;
@@ -121,16 +125,18 @@ impl World {
         self.step(server, Event::Order { number: self.operator.orders, order });
     }
 
-    /// 35: a healthy ensemble takes any list, by edited files or by an order.
+    /// Invariant 35: a healthy ensemble adopts any membership, whether it comes from edited files
+    /// or from an operator's request.
     pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
-        // A leader that the others have replaced looks healthy during its pause, and briefly after it.
+        // A leader that the others have replaced looks healthy during its pause, and briefly after
+        // it.
         let runs = |world: &World, it: usize| world.servers[it].paused_until_ms <= world.now_ms;
         let is_whole = |world: &World| {
             let leaders = world.servers.iter().filter_map(|it| it.replica.as_ref()?.leads());
             leaders.count() == 1
                 && (0..world.servers.len()).all(|it| world.is_healthy(it) && runs(world, it))
         };
-        // Earlier edits take effect first.
+        // Let earlier edits take effect first.
         self.pass(1_000);
         self.pass_until(CHANGE_MS, |world| is_whole(world) && world.settled_list().is_some());
         let Some(before) = self.settled_list() else {
@@ -147,7 +153,7 @@ impl World {
             replica.is_some_and(|it| it.role() == ServerRole::Observing)
         };
         if !by_files && !list.is_quorum(&list.voters().filter(|sid| !observes(*sid)).collect()) {
-            // Observers acknowledge nothing, so this order is refused.
+            // The request would be rejected, because observers cannot acknowledge the reconfig.
             return;
         }
         for sid in list.servers.keys().filter(|_| by_files) {
@@ -162,7 +168,7 @@ impl World {
             if self.pass_until(2_000, is_done) {
                 return;
             }
-            // In a healthy ensemble an order that was taken needs no repetition.
+            // A healthy ensemble must carry out an accepted request without a retry.
             let answer = self.servers[anchor]
                 .replica
                 .as_ref()

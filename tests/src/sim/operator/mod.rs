@@ -1,7 +1,7 @@
-//! What people do to an ensemble, between its other faults.
+//! Simulates operator actions, interleaved with the other faults.
 //!
-//! In most runs the operator keeps one history, and every invariant holds (`lists`, `damage`). Restores and
-//! standalone servers use zxids twice (`restores`), so those runs are verified by their znodes (`witness`).
+//! Membership changes and file damage preserve a single history, so all invariants apply. Restores
+//! and standalone servers can reuse zxids, so `witness` verifies those runs by comparing znodes.
 
 mod witness;
 mod wrong_leader;
@@ -22,23 +22,23 @@ use super::disk::Loss;
 use super::plan::Fault;
 pub use copies::CopyKind;
 
-/// What the operator remembers.
+/// The state of the simulated operator.
 #[derive(Default)]
 pub(super) struct Operator {
     witness: witness::Witness,
-    /// Servers whose files are still to be edited, and when the next one is.
+    /// The pending configuration file edits. The next one is due at `edits_at_ms`.
     edits: VecDeque<(usize, Members)>,
     edits_at_ms: i64,
     orders: i64,
     names: addresses::HostNames,
     copy_links: copies::CopyLinks,
     image: Option<restores::Image>,
-    /// Disks may hold different histories, so a member may rightly refuse to join.
+    /// Whether the disks may contain diverged histories, in which case a member may refuse to join.
     has_forked: bool,
 }
 
 impl World {
-    /// Does one of an operator's jobs, if the ensemble's state allows it.
+    /// Performs an operator action if the ensemble's state allows it.
     pub(super) fn operate(&mut self, fault: Fault, server: usize) {
         let is_done = match fault {
             Fault::EditList => self.edit_list(),
@@ -72,13 +72,13 @@ impl World {
         self.servers[server].restart_at_ms = Some(self.now_ms + 1 + self.rng.below(ms) as i64);
     }
 
-    /// Whether a server serves, and knows of no trouble with its data.
+    /// Returns whether a server is serving and reports no problem with its data.
     pub(super) fn is_healthy(&self, server: usize) -> bool {
         let state = &self.servers[server];
         state.serving && state.replica.as_ref().is_some_and(|replica| replica.trouble().is_none())
     }
 
-    /// The list, if all servers have stored the same one, and none that is proposed.
+    /// Returns the committed membership if all servers agree on it and no change is pending.
     fn settled_list(&self) -> Option<Members> {
         let mut lists = self.servers.iter().map(|state| {
             let list = state.disk.stored.list.as_ref().filter(|list| list.proposed.is_none())?;
@@ -88,7 +88,8 @@ impl World {
         lists.all(|list| list == Some(first)).then(|| first.clone())
     }
 
-    /// Stops a server. Returns true if the others are a quorum that has gone on without it for a while.
+    /// Stops a server for a while. Returns true if the other servers form a healthy quorum that has
+    /// all of its data.
     fn take_out(&mut self, server: usize) -> bool {
         self.shut_down(server);
         self.pass(1_500);
@@ -105,7 +106,7 @@ impl World {
             && self.settled_list().is_some_and(|list| list.is_quorum(&sids))
     }
 
-    /// All servers, in a random order.
+    /// Returns all server indexes in random order.
     fn shuffled(&mut self) -> Vec<usize> {
         let mut all = Vec::new();
         for server in 0..self.servers.len() {

@@ -1,4 +1,4 @@
-//! The operator runs servers standalone, restores disk images and backups, and recovers an ensemble.
+//! Simulates standalone operation, restores from disk images and backups, and disaster recovery.
 
 use zk_core::replica::Trouble;
 use zk_core::{Cluster, Members};
@@ -9,14 +9,14 @@ use crate::sim::{World, list_of_joiner};
 /// How long the operator waits for members to serve or to report trouble, in ms.
 const PATIENCE_MS: i64 = 90_000;
 
-/// The disks of all servers at one time.
+/// A point-in-time copy of all servers' disks.
 pub(super) struct Image {
     disks: Vec<(Disk, Cluster)>,
     list: Members,
 }
 
 impl World {
-    /// Some servers are used standalone before they become members, in any order.
+    /// Runs some servers standalone, and then turns all servers into members in random order.
     pub(in crate::sim) fn begin_standalone(&mut self) {
         for server in 0..self.servers.len() {
             let state = &mut self.servers[server];
@@ -37,7 +37,7 @@ impl World {
         self.counts.count("standalone servers join");
     }
 
-    /// A member runs without its server lines for a while.
+    /// Runs a member as a standalone server for a while.
     pub(super) fn run_alone(&mut self, server: usize) -> bool {
         if self.settled_list().is_none() {
             return false;
@@ -47,7 +47,7 @@ impl World {
             self.servers[server].is_standalone = is_standalone;
             self.start(server);
             if self.servers[server].is_standalone {
-                // Clients that the others hold move to it.
+                // Let clients that other servers are holding move to the standalone server.
                 (0..self.clients.len()).for_each(|_| self.abandon_any());
             }
             self.pass(if is_standalone { 1_000 } else { 0 });
@@ -55,7 +55,8 @@ impl World {
         true
     }
 
-    /// A stopped server gets an empty disk, and a file with this list and itself.
+    /// Gives a stopped server an empty disk, and configures it with the given membership plus
+    /// itself.
     pub(in crate::sim) fn empty_disk(&mut self, server: usize, list: &Members) {
         self.monitor.on_wipe(server, &self.servers[server].disk);
         self.put_disk(server, (Disk::new(self.seed ^ self.now_ms as u64), Cluster::default()));
@@ -73,7 +74,8 @@ impl World {
         self.release_promise(server);
     }
 
-    /// Takes an image, or goes back to one with one server, a quorum or all.
+    /// Takes an image of all disks, or restores the previous image on one server, a quorum or all
+    /// servers.
     pub(super) fn restore(&mut self, server: usize) -> bool {
         let is_whole = (0..self.servers.len()).all(|it| self.is_healthy(it));
         let Some(list) = self.settled_list().filter(|_| is_whole) else { return false };
@@ -87,7 +89,8 @@ impl World {
         if self.rng.one_in(3) {
             disks.iter_mut().for_each(|it| *it = (it.0.backup(), Cluster::default()));
         }
-        // Nobody can know that a quorum of an earlier list was brought back, so then all are restored.
+        // Servers cannot detect that a quorum of an older membership was restored, so restore all
+        // of them if the membership has changed.
         if old != list || self.rng.one_in(4) {
             let starts_over = self.rng.one_in(3);
             self.restore_all(
@@ -117,7 +120,8 @@ impl World {
         self.put_disk(server, image);
     }
 
-    /// One voter gets a backup, and all other servers empty disks. Dynamic files stay.
+    /// Restores a backup on one voter and wipes all other disks. Dynamic configuration files are
+    /// kept.
     fn restore_all(&mut self, list: &Members, backup: Disk) {
         self.give_up_history();
         for server in 0..self.servers.len() {
@@ -131,7 +135,7 @@ impl World {
         self.operator.has_forked = false;
     }
 
-    /// Stops all servers for a command that may lose writes. They start again in any order.
+    /// Stops all servers for an operation that may lose writes. They restart in random order.
     fn give_up_history(&mut self) {
         for server in 0..self.servers.len() {
             self.shut_down(server);
@@ -143,7 +147,8 @@ impl World {
         self.forget_history();
     }
 
-    /// `cluster recover` on one server, and `cluster init` on the others. One old member may return.
+    /// Simulates `cluster recover` on one server and `cluster init` on the others. One member may
+    /// return with its old data.
     pub(super) fn recover(&mut self, server: usize) -> bool {
         let list = crate::sim::members(&self.plan);
         if !list.is_voter(server as i64 + 1) || self.servers[server].disk.is_damaged {
@@ -159,7 +164,7 @@ impl World {
         for other in (0..self.servers.len()).filter(|other| *other != returning || !is_harmless) {
             self.empty_disk(other, &list);
         }
-        // An ensemble has no id in its first second, or while a voter is Apache's.
+        // An ensemble has no ID during its first second, or while any voter runs ZooKeeper.
         if let Some(old) = self.servers.get_mut(returning).filter(|_| self.now_ms % 3 == 0) {
             old.member().cluster = Cluster::default();
         }
@@ -171,7 +176,7 @@ impl World {
         true
     }
 
-    /// The operator does what the servers' messages advise, until all serve.
+    /// Resolves diverged histories in the way that the servers' error messages recommend.
     pub(in crate::sim) fn settle_forks(&mut self) {
         let has_diverged = |world: &World, server: usize| {
             let trouble =

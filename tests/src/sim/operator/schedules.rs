@@ -1,6 +1,7 @@
-//! Scripted schedules in which stored memberships, files and addresses disagree.
+//! Scenarios in which stored memberships, configuration files and addresses disagree.
 //!
-//! Each one panics if its rule does not hold. `tests/bugs.rs` runs them with that rule removed.
+//! Each scenario panics if the rule that it tests is violated. `tests/bugs.rs` also runs each one
+//! with that rule disabled.
 
 use zk_core::order::Order;
 use zk_core::replica::Trouble;
@@ -16,7 +17,7 @@ fn voters(servers: &[usize]) -> Members {
 }
 
 impl World {
-    /// Three voters that have agreed on the ensemble's id.
+    /// Creates an ensemble of three voters that have agreed on the ensemble ID.
     fn operated(spares: usize, reconfigs: bool) -> World {
         let plan =
             Plan { spares, reconfigs, story: Story::Forks, wipes: true, ..Plan::quiet(3, 0) };
@@ -49,7 +50,8 @@ impl World {
         (first.disk.recovered(&first.config, epoch), Cluster { id: u128::MAX, agreed: true })
     }
 
-    /// A copy runs beside its original, then in its absence, and then beside a member without a quorum.
+    /// Runs a copied server while its original is up, then while the original is down, and finally
+    /// while the ensemble has no quorum.
     pub fn copy_runs_beside_the_ensemble(original: usize, kind: CopyKind, reconfigs: bool) {
         let mut world = World::operated(0, reconfigs);
         world.order_voters(&[0, 1, 2]);
@@ -58,7 +60,7 @@ impl World {
         for server in stopped {
             assert!(world.is_healthy((original + 2) % 3), "the copy has stopped the service");
             world.shut_down(server);
-            // A leader needs up to `syncLimit` to give up its quorum.
+            // A leader needs up to `syncLimit` to notice that it has lost its quorum.
             world.run_copy(original, kind, 10_000);
         }
         stopped.into_iter().for_each(|server| world.restart(server));
@@ -66,7 +68,8 @@ impl World {
         assert!((0..3).all(|server| world.has_voters(server, &[0, 1, 2])));
     }
 
-    /// An empty server behind NAT joins a membership that has a version, and restarts.
+    /// Checks that an empty server behind NAT can join a versioned membership, and rejoin after a
+    /// restart.
     pub fn member_joins_from_behind_nat() {
         let mut world = World::operated(0, false);
         world.order_voters(&[0, 1, 2]);
@@ -81,7 +84,8 @@ impl World {
         }
     }
 
-    /// The last voter gets a disk from before the others were removed, and hears of that from them.
+    /// Restores the only voter to a state from before the other members were removed. It must
+    /// refuse to lead when it learns of that reconfig from them.
     pub fn only_voter_lacks_the_reconfig(reconfigs: bool) {
         let mut world = World::operated(0, reconfigs);
         let image = (world.servers[0].disk.image(), world.servers[0].member().cluster);
@@ -96,8 +100,8 @@ impl World {
         }
     }
 
-    /// After a reconfig to five voters, the first three get their first files again. Returns whether
-    /// that has removed the other two.
+    /// Grows the ensemble to five voters and then restores the original configuration files of the
+    /// first three. Returns whether this removed the other two voters.
     pub fn first_files_return(reconfigs: bool) -> bool {
         let mut world = World::operated(2, reconfigs);
         let five = [0, 1, 2, 3, 4];
@@ -114,7 +118,8 @@ impl World {
         !world.has_voters(0, &five)
     }
 
-    /// In a mixed ensemble, a new voter has stored the membership that the others had before their edit.
+    /// Checks that a new voter in a mixed ensemble prefers its configuration file to an outdated
+    /// stored membership.
     pub fn new_voter_restarts_in_a_mixed_ensemble() {
         let mut world = World::operated(1, false);
         world.order_voters(&[0, 1, 2]);
@@ -125,7 +130,8 @@ impl World {
         assert!(world.has_voters(3, &[0, 1, 2, 3]), "it ignores its file");
     }
 
-    /// A recovered server of another ensemble leads at the address of a voter that is down.
+    /// Runs a recovered server from an unrelated ensemble at the address of a stopped voter. Both
+    /// ensembles must keep serving.
     pub fn unrelated_recovery_takes_an_address() {
         let mut world = World::operated(0, false);
         for server in 0..3 {
@@ -138,8 +144,8 @@ impl World {
         assert!((0..3).all(|server| world.serves(server)), "one ensemble has stopped the other");
     }
 
-    /// Two old members return after a recovery, perhaps at first without a route to the recovered server.
-    /// Later the operator discards the recovery.
+    /// Restarts two old members after a disaster recovery, optionally partitioned from the
+    /// recovered server at first. They must not serve until the operator discards the recovery.
     pub fn old_members_return(is_partitioned: bool) {
         let mut world = World::operated(2, false);
         let new = voters(&[0, 3, 4]);
@@ -165,8 +171,9 @@ impl World {
         world.all_serve();
     }
 
-    /// An old member returns after a recovery, with a membership that the recovered server never had.
-    /// Either its version is above the epoch of the recovery, or the old ensemble had no id.
+    /// Restarts an old member after a disaster recovery, with a membership that the recovered
+    /// server never saw. Either that membership is newer than the recovery's epoch, or the old
+    /// ensemble had no ID.
     pub fn old_member_has_a_newer_membership(has_id: bool) {
         let mut world = World::operated(0, false);
         let recovered = world.recovered_disk(if has_id { 1 } else { 1_000 });

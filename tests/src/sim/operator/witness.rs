@@ -1,5 +1,5 @@
-//! Verifies runs in which a zxid may have two meanings. It trusts no zxid across servers and no provenance:
-//! each write creates a znode with a number of its own, so a tree shows its whole history.
+//! Verifies runs in which the same zxid can identify different states. Each write creates a
+//! uniquely numbered znode, so trees can be compared without relying on zxids or provenance.
 
 use std::collections::BTreeMap;
 
@@ -10,24 +10,24 @@ use crate::sim::World;
 use crate::sim::invariants::broken;
 use crate::sim::plan::Story;
 
-/// Pause between two looks at the servers, in ms. Each is also looked at when it stops.
+/// The interval between checks of the servers' trees. A server is also checked when it stops.
 const LOOK_MS: i64 = 200;
-/// The data of the root in a falsified tree.
+/// The root data that marks a deliberately corrupted tree.
 const FALSE: &[u8] = b"false";
 
-/// The numbers of the writes in a tree, in their order.
+/// The call numbers of the writes in a tree, in commit order.
 type Writes = Vec<u64>;
 
 #[derive(Default)]
 pub(super) struct Witness {
-    /// The longest history that the ensemble has served since the operator last gave one up.
+    /// The longest history served since the operator last discarded data.
     served: Writes,
-    /// What each server has served before a clean stop, on its present disk.
+    /// The writes that each server served from its current disk before a clean shutdown.
     promised: BTreeMap<usize, Writes>,
     looks_at_ms: i64,
-    /// The server whose tree is falsified, and whether that waits for its start.
+    /// The server chosen for tree corruption, and whether the corruption is still pending.
     falsified: Option<(usize, bool)>,
-    /// A false tree was sent to a learner, so it may outvote the right one.
+    /// Whether the corrupted tree was sent to a learner, so that it may outvote the correct tree.
     has_spread: bool,
 }
 
@@ -60,7 +60,8 @@ impl World {
         }
     }
 
-    /// 32: of any two trees that members serve, at any times, one continues the other.
+    /// Invariant 32: for any two trees that members ever serve, the writes in one are a prefix of
+    /// the writes in the other.
     pub(in crate::sim) fn i32_one_history_is_served(&mut self, server: usize) {
         let is_member = self.servers[server].disk.stored.list.is_some();
         let Some(own) = self.served_tree(server).filter(|_| is_member).map(writes) else { return };
@@ -74,7 +75,8 @@ impl World {
         }
     }
 
-    /// 33: a server never goes on without writes that it has served, unless the operator takes its disk.
+    /// Invariant 33: a server never loses writes that it has served, unless the operator replaces
+    /// its disk.
     fn i33_what_was_served_stays(&self, server: usize, own: &Writes) {
         if let Some(promised) =
             self.operator.witness.promised.get(&server).filter(|it| !own.starts_with(it))
@@ -86,7 +88,7 @@ impl World {
 
     pub(super) fn promise_served(&mut self, server: usize) {
         self.i32_one_history_is_served(server);
-        // Unlike a real one, this stop does not wait for the disk.
+        // Unlike a real shutdown, a simulated shutdown does not wait for the disk.
         let durable = self.servers[server].disk.durable_last();
         let own = self.served_tree(server).map(|tree| writes_through(tree, durable));
         self.operator.witness.promised.extend(own.map(|own| (server, own)));
@@ -100,13 +102,13 @@ impl World {
         self.operator.witness.served.clear();
     }
 
-    /// Whether a server's disk holds a write.
+    /// Returns whether a server's disk contains any client write.
     pub(super) fn has_writes(&self, server: usize) -> bool {
         let state = &self.servers[server];
         state.disk.load(&state.config).is_ok_and(|loaded| !writes(&loaded.tree).is_empty())
     }
 
-    /// One server of a run restarts, and has a false tree in memory.
+    /// Restarts a server with a corrupted in-memory tree, at most once per run.
     pub(super) fn falsify_tree(&mut self, server: usize) -> bool {
         let is_first = self.operator.witness.falsified.is_none() && self.settled_list().is_some();
         if is_first {
@@ -132,7 +134,8 @@ impl World {
         tree.is_some_and(|tree| tree.find("/").and_then(|root| tree.data(root)) == Some(FALSE))
     }
 
-    /// 34: a right tree is not given up for one server's false one.
+    /// Invariant 34: a correct tree is never discarded in favor of a single server's corrupted
+    /// tree.
     pub(in crate::sim) fn witness_log(&mut self, server: usize, line: &str) {
         if self.plan.story == Story::FalseTree {
             let is_false = self.has_false_tree(server);
@@ -145,7 +148,8 @@ impl World {
         }
     }
 
-    /// Waits for the repair of a false tree. Returns false if there may rightly be none.
+    /// Waits for the corrupted tree to be repaired. Returns false if the corruption has spread, in
+    /// which case no repair is guaranteed.
     pub(in crate::sim) fn await_repair(&mut self) -> bool {
         let all = 0..self.servers.len();
         let is_right = |it: &World| {

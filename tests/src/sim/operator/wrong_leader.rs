@@ -1,4 +1,4 @@
-//! Scripted schedules in which the leader's tree is the wrong one.
+//! Scenarios in which the leader's tree is corrupted.
 
 use crate::sim::disk::Loss;
 use crate::sim::{Story, World};
@@ -6,7 +6,8 @@ use crate::sim::{Story, World};
 const WRONG: usize = 2;
 
 impl World {
-    /// Both followers report the same difference, so the leader steps down and repairs itself.
+    /// Checks that the leader steps down and repairs itself when both followers report the same
+    /// mismatch.
     pub(in crate::sim) fn quorum_outvotes_a_wrong_leader() {
         let mut world = World::with_wrong_leader();
         world.clients[0].next_ms = world.now_ms;
@@ -15,8 +16,9 @@ impl World {
         world.conclude();
     }
 
-    /// The wrong leader sends a follower its database, and both outvote the only right tree. That
-    /// takes a transaction that all three have compared, and the outvoted server keeps its files.
+    /// Lets a corrupted leader send its snapshot to a follower, so that the two outvote the only
+    /// correct tree. This requires a transaction whose digest all three have compared. The outvoted
+    /// server must keep its old files.
     pub(in crate::sim) fn outvoted_tree_is_kept() {
         let mut world = World::with_wrong_leader();
         world.stop(1, Loss::Process);
