@@ -22,12 +22,12 @@ const PATHS: [&str; 6] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/c"];
 /// Returns a random request. The call number makes its data unique.
 pub fn request(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Request {
     match rng.below(24) {
-        0..=8 => Request::Change(change(rng, call, seen)),
+        0..=8 => Request::Change(random_change(rng, call, seen)),
         9..=10 => {
             let mut changes: Vec<Change> =
-                (0..=rng.below(3)).map(|_| change(rng, call, seen)).collect();
+                (0..=rng.below(3)).map(|_| random_change(rng, call, seen)).collect();
             if rng.one_in(2) {
-                changes.insert(0, Change::Check(path(rng, seen), -1));
+                changes.insert(0, Change::Check(random_path(rng, seen), -1));
             }
             Request::Multi(changes)
         }
@@ -50,26 +50,26 @@ pub fn append(call: u64) -> Request {
 pub fn read(rng: &mut Rng, seen: &[(String, i32)]) -> Request {
     let watch = rng.one_in(2);
     match rng.below(13) {
-        0..=3 => Request::GetData(path(rng, seen), watch),
-        4..=5 => Request::Exists(path(rng, seen), watch),
+        0..=3 => Request::GetData(random_path(rng, seen), watch),
+        4..=5 => Request::Exists(random_path(rng, seen), watch),
         6..=7 if rng.one_in(4) => Request::Children("/".to_owned(), watch),
-        6..=8 => Request::Children(path(rng, seen), watch),
+        6..=8 => Request::Children(random_path(rng, seen), watch),
         _ => Request::Sync,
     }
 }
 
-fn path(rng: &mut Rng, seen: &[(String, i32)]) -> String {
+fn random_path(rng: &mut Rng, seen: &[(String, i32)]) -> String {
     match rng.below(4) {
         0 if !seen.is_empty() => rng.pick(seen).0.clone(),
         _ => (*rng.pick(&PATHS)).to_owned(),
     }
 }
 
-fn change(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Change {
-    let path = path(rng, seen);
+fn random_change(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Change {
+    let path = random_path(rng, seen);
     let data = Some(format!("{call}").into_bytes());
-    let have = seen.iter().find(|(known, _)| *known == path).map_or(0, |(_, version)| *version);
-    let version = *rng.weighted(&[(4, -1), (3, have), (1, have + 1)]);
+    let current = seen.iter().find(|(known, _)| *known == path).map_or(0, |(_, version)| *version);
+    let version = *rng.weighted(&[(4, -1), (3, current), (1, current + 1)]);
     match rng.below(19) {
         0..=2 => Change::Create(Op::CREATE, path, data, 0, -1),
         3..=4 => Change::Create(Op::CREATE2, path, data, 1, -1),
@@ -78,9 +78,10 @@ fn change(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> Change {
         8 => Change::Create(Op::CREATE_CONTAINER, path, data, 4, -1),
         18 => {
             let ttl_ms = *rng.pick(&[200, 2_000, 20_000]);
-            match rng.one_in(2) {
-                true => Change::Create(Op::CREATE_TTL, path, data, 5, ttl_ms),
-                false => Change::Create(Op::CREATE_TTL, format!("{path}/t-"), data, 6, ttl_ms),
+            if rng.one_in(2) {
+                Change::Create(Op::CREATE_TTL, path, data, 5, ttl_ms)
+            } else {
+                Change::Create(Op::CREATE_TTL, format!("{path}/t-"), data, 6, ttl_ms)
             }
         }
         9..=12 => Change::Delete(path, version),
@@ -142,7 +143,8 @@ pub fn encode(xid: i32, request: &Request, out: &mut Vec<u8>) {
         }
         Request::Reconfig(joining, leaving) => {
             header(Op::RECONFIG);
-            let (joining, leaving) = (Some(joining.into()), Some(leaving.into()));
+            let joining = Some(joining.into());
+            let leaving = Some(leaving.into());
             ReconfigRequest { joining, leaving, members: None, config_id: -1 }.encode(out);
         }
         Request::Sync => {
@@ -153,7 +155,7 @@ pub fn encode(xid: i32, request: &Request, out: &mut Vec<u8>) {
     }
 }
 
-fn answer(op: Op, reader: &mut Reader<'_>) -> Result<Answer> {
+fn decode_answer(op: Op, reader: &mut Reader<'_>) -> Result<Answer> {
     Ok(match op {
         Op::CREATE => Answer::Created(reader.string("path")?.into_owned(), None),
         Op::CREATE2 | Op::CREATE_CONTAINER | Op::CREATE_TTL => {
@@ -165,9 +167,10 @@ fn answer(op: Op, reader: &mut Reader<'_>) -> Result<Answer> {
     })
 }
 
-fn multi(reader: &mut Reader<'_>) -> Result<Reply> {
-    let (mut answers, mut failed) = (Vec::new(), None);
-    for at in 0.. {
+fn decode_multi(reader: &mut Reader<'_>) -> Result<Reply> {
+    let mut answers = Vec::new();
+    let mut failed = None;
+    for index in 0.. {
         let op = reader.int("MultiHeader.type")?;
         let done = reader.boolean("MultiHeader.done")?;
         reader.int("MultiHeader.err")?;
@@ -178,14 +181,14 @@ fn multi(reader: &mut Reader<'_>) -> Result<Reply> {
             let code = Code(reader.int("ErrorResult.err")?);
             // Operations before the failed one report OK; later ones report "not tried".
             if code != Code::OK && failed.is_none() {
-                failed = Some((at, code));
+                failed = Some((index, code));
             }
         } else {
-            answers.push(answer(Op(op), reader)?);
+            answers.push(decode_answer(Op(op), reader)?);
         }
     }
     Ok(match failed {
-        Some((at, code)) => Reply::MultiFailed(at, code),
+        Some((index, code)) => Reply::MultiFailed(index, code),
         None => Reply::Multi(answers),
     })
 }
@@ -196,9 +199,9 @@ pub fn decode(request: &Request, header: &ReplyHeader, reader: &mut Reader<'_>) 
         return Ok(Reply::Failed(header.code));
     }
     Ok(match request {
-        Request::Change(change) => Reply::Changed(answer(op_of(change), reader)?),
+        Request::Change(change) => Reply::Changed(decode_answer(op_of(change), reader)?),
         Request::Multi(_) if reader.is_empty() => Reply::Failed(header.code),
-        Request::Multi(_) => multi(reader)?,
+        Request::Multi(_) => decode_multi(reader)?,
         Request::GetData(..) | Request::Reconfig(..) => {
             let data = reader.buffer("data")?.map(<[u8]>::to_vec);
             Reply::Data(data, Stat::decode(reader)?)

@@ -25,17 +25,18 @@ const SEARCH_STEPS_MAX: usize = 20_000;
 
 /// Removes the close requests of local sessions, which have no transaction. Also normalizes error
 /// codes, because the leader does not know a local session and reports it as expired.
-fn leave_out_local(history: &mut History) {
+fn normalize_local_sessions(history: &mut History) {
     let begins = history.txns.iter().filter(|txn| matches!(txn.kind, Kind::Begin));
-    let shared: BTreeSet<i64> = begins.map(|txn| txn.session).collect();
+    let global_sessions: BTreeSet<i64> = begins.map(|txn| txn.session).collect();
     let mut closes = BTreeSet::new();
     history.entries.retain(|entry| match &entry.event {
         Event::Invoke { call, session, request: Request::Close, .. } => {
-            shared.contains(session) || !closes.insert(*call)
+            global_sessions.contains(session) || !closes.insert(*call)
         }
         Event::Return { call, .. } => !closes.contains(call),
         _ => true,
     });
+
     let codes = [Code::EPHEMERAL_ON_LOCAL_SESSION, Code::SESSION_EXPIRED];
     for entry in &mut history.entries {
         if let Event::Return { reply, .. } = &mut entry.event
@@ -45,6 +46,7 @@ fn leave_out_local(history: &mut History) {
             *reply = Reply::Failed(Code::SESSION_EXPIRED);
         }
     }
+
     for txn in &mut history.txns {
         if txn.kind == Kind::Refused(Code::EPHEMERAL_ON_LOCAL_SESSION) {
             txn.kind = Kind::Refused(Code::SESSION_EXPIRED);
@@ -83,14 +85,16 @@ fn number_by_calls(
             _ => {}
         }
     }
+
     history.txns.retain(|txn| match txn.kind {
         Kind::Refused(Code::SESSION_MOVED) => false,
         Kind::Refused(Code::SESSION_EXPIRED) => answered.contains(&txn.zxid),
         _ => true,
     });
+
     for txn in &mut history.txns {
         let calls = calls.get(&(txn.session, txn.cxid)).into_iter().flatten();
-        txn.cxid = calls.rev().find(|(at_ms, _)| *at_ms < txn.time_ms).map_or(0, |it| it.1);
+        txn.cxid = calls.rev().find(|(at_ms, _)| *at_ms < txn.time_ms).map_or(0, |(_, call)| *call);
     }
 }
 
@@ -99,8 +103,8 @@ impl World {
     fn committed(&self) -> Vec<Committed> {
         let proposed = &self.monitor.proposed;
         let txns = self.monitor.chain.iter().map(|zxid| {
-            let known = &proposed[zxid];
-            let txn = Txn::decode(&known.txn).expect("what was served decodes");
+            let proposal = &proposed[zxid];
+            let txn = Txn::decode(&proposal.txn).expect("what was served decodes");
             let header = txn.header;
             let kind = match &txn.body {
                 Body::CreateSession(ENDING_TIMEOUT_MS) => Kind::Ending,
@@ -129,9 +133,10 @@ impl World {
                 _ if header.op == Op::RECONFIG && header.session == 0 => Kind::Members,
                 _ => Kind::Write,
             };
-            let (session, cxid) = (header.session, header.cxid);
+            let session = header.session;
+            let cxid = header.cxid;
             // Use the simulation's clock, because the servers' clocks can jump.
-            Committed { zxid: zxid.0, session, cxid, time_ms: known.at_ms, kind }
+            Committed { zxid: zxid.0, session, cxid, time_ms: proposal.at_ms, kind }
         });
         txns.collect()
     }
@@ -143,26 +148,29 @@ impl World {
             return zxid;
         }
         let below = self.monitor.chain.partition_point(|known| known.0 <= zxid);
-        below.checked_sub(1).map_or(0, |at| self.monitor.chain[at].0)
+        below.checked_sub(1).map_or(0, |index| self.monitor.chain[index].0)
     }
 
     /// Removes sessions that saw uncommitted transactions, since they cannot be checked. As in
     /// ZooKeeper, a restarted read-only server exposes its entire log, including an uncommitted
     /// tail.
-    fn leave_out_phantoms(&self, history: &mut History) {
+    fn remove_uncommitted_readers(&self, history: &mut History) {
         let mut sessions = BTreeMap::new();
         let mut phantoms: BTreeSet<i64> = BTreeSet::new();
         let chain = &self.monitor.chain;
         let missing = |zxid: i64| zxid > 0 && chain.binary_search(&Zxid(zxid)).is_err();
         for entry in &history.entries {
             match &entry.event {
-                Event::Invoke { call, session, .. } => drop(sessions.insert(*call, *session)),
+                Event::Invoke { call, session, .. } => {
+                    sessions.insert(*call, *session);
+                }
                 Event::Return { call, zxid, .. } if missing(*zxid) => {
                     phantoms.extend(self.record.limited.get(&sessions[call]));
                 }
                 _ => {}
             }
         }
+
         history.entries.retain(|entry| {
             let session = match &entry.event {
                 Event::Return { call, .. } => sessions[call],
@@ -185,10 +193,11 @@ impl World {
                 *zxid = self.settled(*zxid);
             }
         }
+
         let mut history = History { entries, txns: self.committed() };
-        self.leave_out_phantoms(&mut history);
+        self.remove_uncommitted_readers(&mut history);
         if self.plan.read_only || self.plan.local_sessions != LocalSessions::Off {
-            leave_out_local(&mut history);
+            normalize_local_sessions(&mut history);
         }
         if self.plan.restless {
             let never_executed = self.holds.parked_calls.values().flatten().copied().collect();
@@ -204,30 +213,33 @@ impl World {
         self.counts.count_more("ephemerals go before their session", sweeps.count() as u64);
         // Learners report session activity only with their next ping, so exact expiry times can be
         // checked only with a single server.
-        let calm = self.plan.fault_every_ms == 0 && self.servers.len() == 1;
+        let has_exact_expiry = self.plan.fault_every_ms == 0 && self.servers.len() == 1;
         let promises = Promises {
             linearizable_sync: true,
             session_order: true,
-            expiry_slack_ms: calm.then_some(2_500),
+            expiry_slack_ms: has_exact_expiry.then_some(2_500),
         };
-        let found = check(&history, &promises);
-        let mut summary = found.map_err(|anomalies| {
+
+        let result = check(&history, &promises);
+        let mut summary = result.map_err(|anomalies| {
             // Report one anomaly per rule, because the first anomaly is often not the root cause.
-            let mut told = Vec::new();
+            let mut reports = Vec::new();
             for anomaly in &anomalies {
-                if told.iter().all(|(rule, _)| *rule != anomaly.rule) {
-                    told.push((anomaly.rule, anomaly.to_string()));
+                if reports.iter().all(|(rule, _)| *rule != anomaly.rule) {
+                    reports.push((anomaly.rule, anomaly.to_string()));
                 }
             }
-            let told: Vec<String> = told.into_iter().map(|(_, text)| text).collect();
+            let reports: Vec<String> = reports.into_iter().map(|(_, text)| text).collect();
             let count = anomalies.len();
-            broken("i26_client_promises", format!("{count} anomalies: {}", told.join("; ")))
+            broken("i26_client_promises", format!("{count} anomalies: {}", reports.join("; ")))
         })?;
+
         self.check_mirrors(&history)?;
         if self.seed.is_multiple_of(SEARCHED_ONE_IN) {
             let searched = search(&history.entries, SEARCH_STEPS_MAX);
             let searched = searched.map_err(|text| broken("i26_client_promises", text))?;
-            (summary.searched, summary.undecided) = (searched.operations, searched.undecided);
+            summary.searched = searched.operations;
+            summary.undecided = searched.undecided;
         }
         Ok(summary)
     }
@@ -238,11 +250,12 @@ impl World {
         if mirrors.is_empty() {
             return Ok(());
         }
-        let bad = |text: String| broken("i26_client_promises", format!("persistent watch: {text}"));
-        let calls = Calls::of(history).map_err(|anomaly| bad(anomaly.to_string()))?;
+        let violation =
+            |text: String| broken("i26_client_promises", format!("persistent watch: {text}"));
+        let calls = Calls::of(history).map_err(|anomaly| violation(anomaly.to_string()))?;
         let replayed = replay::replay(history, &calls, &mut Found::default());
         for mirror in mirrors {
-            mirror.check(&replayed.touches).map_err(bad)?;
+            mirror.check(&replayed.touches).map_err(violation)?;
         }
         Ok(())
     }

@@ -17,11 +17,12 @@ const WRONG_MS_MAX: usize = 10_000;
 impl World {
     /// Restarts a server with another member's or a client's certificate.
     pub(super) fn give_wrong_certificate(&mut self, server: usize) {
-        let others = self.servers.len();
-        if !self.plan.certified || self.servers[server].replica.is_none() || others < 2 {
+        let server_count = self.servers.len();
+        if !self.plan.certified || self.servers[server].replica.is_none() || server_count < 2 {
             return;
         }
-        let other = (server + 1 + self.rng.below(others - 1)) % others;
+
+        let other = (server + 1 + self.rng.below(server_count - 1)) % server_count;
         let name = if self.rng.one_in(2) { "client".to_owned() } else { host(other) };
         let until_ms = self.now_ms + self.rng.below(WRONG_MS_MAX) as i64;
         self.note(|| format!("S{} has the certificate of {name} until {until_ms}", server + 1));
@@ -36,9 +37,10 @@ impl World {
         if !self.plan.certified {
             return;
         }
-        let wrong = self.servers[from].wrong_certificate.as_ref();
-        let wrong = wrong.filter(|(_, until_ms)| *until_ms > self.now_ms);
-        let name = wrong.map_or_else(|| host(from), |(name, _)| name.clone());
+        let name = match &self.servers[from].wrong_certificate {
+            Some((name, until_ms)) if *until_ms > self.now_ms => name.clone(),
+            _ => host(from),
+        };
         if name != host(from) {
             self.strangers.insert(to, name.clone());
         }
@@ -55,7 +57,8 @@ impl World {
         if self.plan.certified && bytes.starts_with(&i64::MAX.to_be_bytes()) {
             self.probed_ends.insert(to);
         }
-        let is_of_server = |name: &String| (0..self.servers.len()).any(|it| *name == host(it));
+        let is_of_server =
+            |name: &String| (0..self.servers.len()).any(|server| *name == host(server));
         let is_refused = |name| !(self.probed_ends.contains(&from) && is_of_server(name));
         if self.strangers.get(&from).is_some_and(is_refused) {
             let bytes = bytes.len();

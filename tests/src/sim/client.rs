@@ -210,9 +210,11 @@ impl Client {
         if self.is_early {
             record.add(Event::Connecting { session: self.session });
         }
+
         self.phase = Phase::Connecting;
         self.sent_ms = now_ms;
         self.take_patience(now_ms);
+
         let password = session_password(self.session);
         let request = ConnectRequest {
             protocol_version: 0,
@@ -235,6 +237,7 @@ impl Client {
         if self.habit == Habit::Appends {
             return self.ask_for(asks::append(record.calls), record);
         }
+
         let known: Vec<(String, i32)> =
             self.known.iter().map(|(path, version)| (path.clone(), *version)).collect();
         let request = match rng.below(150) {
@@ -251,7 +254,9 @@ impl Client {
         self.xid += 1;
         record.calls += 1;
         asks::encode(self.xid, &request, &mut out);
-        let (call, session, cxid) = (record.calls, self.session, self.xid);
+        let call = record.calls;
+        let session = self.session;
+        let cxid = self.xid;
         record.add(Event::Invoke { call, session, cxid, request: request.clone() });
         self.asked.push_back(Asked { call, xid: cxid, at_ms: record.now_ms, request });
         self.sent(record.now_ms);
@@ -294,14 +299,15 @@ impl Client {
     pub fn greet(&mut self) -> Vec<Vec<u8>> {
         let mut frames = Vec::new();
         let mut lists: [Vec<_>; 5] = Default::default();
-        for (path, left) in &self.watches {
-            let at = match left {
+        for (path, kind) in &self.watches {
+            let index = match kind {
                 Left::Data => 0,
                 Left::Exists => 1,
                 Left::Children => 2,
             };
-            lists[at].push(Some(path.clone().into()));
+            lists[index].push(Some(path.clone().into()));
         }
+
         if let Some(mirror) = &mut self.mirror {
             if mirror.armed {
                 lists[4].push(Some("/".into()));
@@ -313,6 +319,7 @@ impl Client {
                 frames.push(out);
             }
         }
+
         if lists.iter().any(|list| !list.is_empty()) {
             let mut out = Vec::new();
             RequestHeader { xid: xid::SET_WATCHES, op: Op::SET_WATCHES2 }.encode(&mut out);
@@ -355,17 +362,17 @@ impl Client {
     /// # Errors
     /// Fails if the server violated the protocol.
     pub fn take(&mut self, mut bytes: &[u8], record: &mut Recorder) -> Result<Taken, String> {
-        let mut taken = Taken::Fine;
+        let mut action = Taken::Fine;
         while let frame::Cut::Frame { length } = frame::cut(bytes, 1 << 20) {
             let body = &bytes[4..4 + length];
             bytes = &bytes[4 + length..];
             match self.take_frame(body, record)? {
                 Taken::Fine => {}
-                Taken::Say => taken = Taken::Say,
+                Taken::Say => action = Taken::Say,
                 Taken::Close => return Ok(Taken::Close),
             }
         }
-        if bytes.is_empty() { Ok(taken) } else { Err("half a frame".to_owned()) }
+        if bytes.is_empty() { Ok(action) } else { Err("half a frame".to_owned()) }
     }
 
     fn take_frame(&mut self, body: &[u8], record: &mut Recorder) -> Result<Taken, String> {
@@ -383,7 +390,9 @@ impl Client {
             }
             number if number < 0 => {
                 // This is a ping or setWatches reply. Restored watches start at the reply's zxid.
-                if let Some(mirror) = self.mirror.as_mut().filter(|_| number == xid::SET_WATCHES) {
+                if number == xid::SET_WATCHES
+                    && let Some(mirror) = &mut self.mirror
+                {
                     mirror.arm(header.zxid.0);
                 }
             }
@@ -406,10 +415,13 @@ impl Client {
             self.lost();
             return Ok(Taken::Close);
         }
+
         if self.session != 0 && response.session_id != self.session {
-            let (asked, given) = (self.session, response.session_id);
+            let asked = self.session;
+            let given = response.session_id;
             return Err(format!("session {asked:#x} was answered as {given:#x}"));
         }
+
         self.limited = response.read_only == Some(true);
         if self.limited && !self.reads_only {
             return Err("it is served by who only reads, and did not ask for that".to_owned());
@@ -418,6 +430,7 @@ impl Client {
         if self.limited {
             record.limited.insert(response.session_id);
         }
+
         self.moved += u64::from(self.session != 0);
         self.session = response.session_id;
         self.timeout_ms = response.timeout_ms;
@@ -433,28 +446,30 @@ impl Client {
         reader: &mut Reader<'_>,
         record: &mut Recorder,
     ) -> Result<(), String> {
-        let told = WatcherEvent::decode(reader).map_err(|error| error.to_string())?;
-        let (touch, gone): (_, &[Left]) = match told.kind {
+        let notification = WatcherEvent::decode(reader).map_err(|error| error.to_string())?;
+        let (touch, triggered): (_, &[Left]) = match notification.kind {
             event::CREATED => (Touch::Created, &[Left::Data, Left::Exists]),
             event::DATA_CHANGED => (Touch::Data, &[Left::Data, Left::Exists]),
             event::DELETED => (Touch::Deleted, &[Left::Data, Left::Exists, Left::Children]),
             event::CHILDREN_CHANGED => (Touch::Children, &[Left::Children]),
             kind => return Err(format!("a watch event of kind {kind}")),
         };
+
         let mut watched = false;
-        for left in gone {
-            watched |= self.watches.remove(&(told.path.clone(), *left));
+        for kind in triggered {
+            watched |= self.watches.remove(&(notification.path.clone(), *kind));
         }
         if let Some(mirror) = &mut self.mirror {
-            return mirror.told(header.zxid.0, touch, told.path);
+            return mirror.told(header.zxid.0, touch, notification.path);
         }
+
         let zxid = (header.zxid.0 > 0).then_some(header.zxid.0);
         // A client that restores several watches of a deleted znode gets one event for each; the
         // first event consumes them all, and libraries drop the rest.
         if zxid.is_none() && !watched && touch == Touch::Deleted {
             return Ok(());
         }
-        record.add(Event::Watch { session: self.session, zxid, touch, path: told.path });
+        record.add(Event::Watch { session: self.session, zxid, touch, path: notification.path });
         Ok(())
     }
 
@@ -464,24 +479,27 @@ impl Client {
         reader: &mut Reader<'_>,
         record: &mut Recorder,
     ) -> Result<Taken, String> {
-        let asked = self.asked.pop_front().ok_or("an answer to nothing")?;
-        if header.xid != asked.xid {
-            return Err(format!("answer {} where {} is due", header.xid, asked.xid));
+        let pending = self.asked.pop_front().ok_or("an answer to nothing")?;
+        if header.xid != pending.xid {
+            return Err(format!("answer {} where {} is due", header.xid, pending.xid));
         }
+
         self.answered += 1;
         self.take_patience(record.now_ms);
-        let reply = asks::decode(&asked.request, header, reader);
-        let reply = reply.map_err(|error| format!("{:?}: {error}", asked.request))?;
-        let reads = asked.request.read_path().is_some() || matches!(asked.request, Request::Close);
+        let reply = asks::decode(&pending.request, header, reader);
+        let reply = reply.map_err(|error| format!("{:?}: {error}", pending.request))?;
+        let reads =
+            pending.request.read_path().is_some() || matches!(pending.request, Request::Close);
         if self.limited && !reads && reply != Reply::Failed(Code::NOT_READ_ONLY) {
-            return Err(format!("{:?} is answered {reply:?} by who only reads", asked.request));
+            return Err(format!("{:?} is answered {reply:?} by who only reads", pending.request));
         }
+
         if header.zxid.0 > 0 {
             self.last_zxid = self.last_zxid.max(header.zxid.0);
         }
-        self.learn(&asked.request, &reply);
-        record.add(Event::Return { call: asked.call, zxid: header.zxid.0, reply });
-        if matches!(asked.request, Request::Close) {
+        self.learn(&pending.request, &reply);
+        record.add(Event::Return { call: pending.call, zxid: header.zxid.0, reply });
+        if matches!(pending.request, Request::Close) {
             record.add(Event::Detached { session: self.session });
             self.lost();
             return Ok(Taken::Close);
@@ -497,16 +515,20 @@ impl Client {
             (Request::Multi(changes), Reply::Multi(_)) => changes.iter().any(Change::is_ephemeral),
             _ => false,
         };
+
         let missing = *reply == Reply::Failed(Code::NO_NODE);
         if let Some((path, true)) = request.read_path() {
-            let left = match (request, reply) {
+            let watch_kind = match (request, reply) {
                 (Request::Exists(..), Reply::Failed(_)) if missing => Some(Left::Exists),
                 (_, Reply::Failed(_)) => None,
                 (Request::Children(..), _) => Some(Left::Children),
                 _ => Some(Left::Data),
             };
-            self.watches.extend(left.map(|left| (path.to_owned(), left)));
+            if let Some(kind) = watch_kind {
+                self.watches.insert((path.to_owned(), kind));
+            }
         }
+
         match (request, reply) {
             (_, Reply::Changed(Answer::Created(path, _))) => self.know(path.clone(), 0),
             (Request::GetData(path, _) | Request::Exists(path, _), _) if missing => {

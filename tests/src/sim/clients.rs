@@ -19,19 +19,26 @@ impl World {
         if self.clients[client].at != Some((to.server, conn)) {
             return;
         }
-        let Packet::ToClient(_, _, bytes) = packet else { return self.disconnect(client) };
-        let told = self.record.entries.len();
-        let taken = self.clients[client].take(&bytes, &mut self.record);
+        let Packet::ToClient(_, _, bytes) = packet else {
+            self.disconnect(client);
+            return;
+        };
+
+        let previous_len = self.record.entries.len();
+        let action = self.clients[client].take(&bytes, &mut self.record);
         // As in ZooKeeper, a leader that has not noticed its replacement reports newer sessions as
         // expired. So do its followers.
         let deposed = self.servers[to.server].disk.epochs().current < self.monitor.newest_epoch();
-        if deposed && matches!(self.record.entries[told..].last(), Some(last) if last.is_expiry()) {
-            self.record.entries.truncate(told);
+        if deposed
+            && matches!(self.record.entries[previous_len..].last(), Some(last) if last.is_expiry())
+        {
+            self.record.entries.truncate(previous_len);
         }
-        let taken = taken.map_err(|text| {
+
+        let action = action.map_err(|text| {
             super::invariants::broken("i26_client_promises", format!("client {client}: {text}"))
         });
-        match self.hold(taken) {
+        match self.hold(action) {
             Taken::Fine => {}
             Taken::Say => {
                 self.count_session(client, to.server);
@@ -53,13 +60,15 @@ impl World {
 
     /// Counts read-only, local and upgraded sessions, to show that they were simulated.
     fn count_session(&mut self, client: usize, server: usize) {
-        let (client, replica) = (&self.clients[client], &self.servers[server].replica);
+        let client = &self.clients[client];
+        let replica = &self.servers[server].replica;
         let known = replica.as_ref().is_none_or(|replica| replica.knows_session(client.session));
-        match client.limited {
-            true => self.counts.count("read-only session"),
-            false if !known => self.counts.count("local session"),
-            false if client.locally => self.counts.count("upgraded session comes back"),
-            false => {}
+        if client.limited {
+            self.counts.count("read-only session");
+        } else if !known {
+            self.counts.count("local session");
+        } else if client.locally {
+            self.counts.count("upgraded session comes back");
         }
     }
 
@@ -107,7 +116,7 @@ impl World {
     pub(super) fn part(&mut self, client: usize, servers: impl Iterator<Item = usize>) {
         for server in servers {
             self.apart.insert((client, server));
-            if self.clients[client].at.is_some_and(|(at, _)| at == server) {
+            if self.clients[client].at.is_some_and(|(connected, _)| connected == server) {
                 self.clients[client].disconnected(&mut self.record);
             }
         }
@@ -128,15 +137,16 @@ impl World {
 
     /// Connects a client to a server, provided that the server is reachable and serving.
     pub fn connect_client(&mut self, number: usize, server: usize) {
-        let apart = self.apart.contains(&(number, server));
+        let is_partitioned = self.apart.contains(&(number, server));
         let state = &mut self.servers[server];
-        let pauses = state.paused_until_ms > self.now_ms || state.restart.is_some();
-        let reads = |replica: &Replica| replica.role() == ServerRole::ReadOnly;
+        let is_paused = state.paused_until_ms > self.now_ms || state.restart.is_some();
+        let is_read_only = |replica: &Replica| replica.role() == ServerRole::ReadOnly;
         // A read-only server refuses clients that want to write.
-        let serves = state.serving || state.replica.as_ref().is_some_and(reads);
-        if apart || pauses || !serves {
+        let serves = state.serving || state.replica.as_ref().is_some_and(is_read_only);
+        if is_partitioned || is_paused || !serves {
             return;
         }
+
         state.next_conn += 1;
         let conn = state.next_conn;
         state.conns.insert(conn, number);
@@ -146,6 +156,7 @@ impl World {
         let peer = std::net::IpAddr::from([10, 0, 0, number as u8]);
         self.step(server, Event::ClientOpened { conn: ConnId(conn), peer, certificate: None });
         self.say(number, frame);
+
         if self.clients[number].is_early {
             self.counts.count("client sends with its handshake");
             self.greet(number);
@@ -166,27 +177,32 @@ impl World {
         if client.waits() > 0 && now_ms > client.patience_ms {
             self.disconnect(number);
         }
+
         let client = &self.clients[number];
         if now_ms < client.next_ms || client.next_ms == i64::MAX {
             return;
         }
+
         let think_ms = 1 + self.rng.below(2 * self.plan.think_ms) as i64;
         let client = &mut self.clients[number];
         client.next_ms = now_ms + think_ms;
         if client.at.is_none() {
             let server = self.rng.below(self.servers.len());
-            return self.connect_client(number, server);
+            self.connect_client(number, server);
+            return;
         }
         if client.phase != Phase::Open || client.closes() {
             return;
         }
+
         let patient = client.patient;
         match self.rng.below(400) {
             0 | 1 if patient => {}
             0 => {
                 // Move the session to a new connection.
                 self.counts.count("client moves");
-                return self.disconnect(number);
+                self.disconnect(number);
+                return;
             }
             1 => {
                 // Stay disconnected long enough that the session may expire.
@@ -207,6 +223,7 @@ impl World {
             3..=6 if self.plan.restless && now_ms < self.faults_end_ms => self.read_slowly(number),
             _ => {}
         }
+
         let client = &mut self.clients[number];
         let frame = if client.waits() < self.plan.pipeline {
             Some(client.ask(&mut self.rng, &mut self.record))
@@ -216,6 +233,7 @@ impl World {
         if let Some(frame) = frame {
             self.say(number, frame);
         }
+
         if self.clients[number].moves_on(&mut self.rng) {
             self.counts.count("client leaves a write in flight");
             self.disconnect(number);

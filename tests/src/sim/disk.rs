@@ -149,7 +149,8 @@ impl Disk {
     /// Appends a record, which becomes durable with the next sync.
     pub fn append(&mut self, zxid: Zxid, txn: Rc<[u8]>) {
         assert!(self.unpublished_from().is_none(), "{zxid} is appended behind a received database");
-        let watermark = self.durable.checked_sub(1).map_or(Zxid::ZERO, |at| self.log[at].zxid);
+        let watermark =
+            self.durable.checked_sub(1).map_or(Zxid::ZERO, |index| self.log[index].zxid);
         self.log.push(Logged { zxid, txn, watermark });
     }
 
@@ -178,29 +179,30 @@ impl Disk {
 
     /// Returns when the next operation completes, or `i64::MAX` if the disk is idle.
     pub fn next_ms(&self) -> i64 {
-        self.work.front().map_or(i64::MAX, |(at, _)| *at)
+        self.work.front().map_or(i64::MAX, |(due_ms, _)| *due_ms)
     }
 
     /// Queues a sync of all appended records.
     pub fn sync(&mut self, done_ms: i64) {
         if let Some(last) = self.log.last() {
-            let (zxid, count) = (last.zxid, self.log.len());
+            let zxid = last.zxid;
+            let count = self.log.len();
             self.push(done_ms, Work::Sync(count, zxid));
         }
     }
 
     /// Returns whether any record is neither durable nor covered by a queued sync.
     pub fn wants_sync(&self) -> bool {
-        let asked = self.work.iter().filter_map(|(_, work)| match work {
+        let queued = self.work.iter().filter_map(|(_, work)| match work {
             Work::Sync(count, _) => Some(*count),
             _ => None,
         });
-        self.log.len() > asked.max().unwrap_or(self.durable)
+        self.log.len() > queued.max().unwrap_or(self.durable)
     }
 
     /// Adds a job to the end of the queue.
     pub fn push(&mut self, done_ms: i64, work: Work) {
-        let last = self.work.back().map_or(0, |(at, _)| *at);
+        let last = self.work.back().map_or(0, |(due_ms, _)| *due_ms);
         self.work.push_back((done_ms.max(last), work));
     }
 
@@ -245,6 +247,7 @@ impl Disk {
         if builds_on_log && self.wants_sync() {
             self.sync(0);
         }
+
         match effect {
             Effect::Append { zxid, txn } => self.append(*zxid, bytes[txn.clone()].into()),
             Effect::SaveEpochs { epochs } => self.push(0, Work::Epochs(*epochs)),
@@ -297,9 +300,11 @@ impl Disk {
     fn read(&self, after: Zxid, through: Zxid) -> Option<LogPiece> {
         const TXNS: usize = 3;
         let above = self.log.partition_point(|logged| logged.zxid <= after);
-        let before = above.checked_sub(1).map(|at| self.log[at].zxid);
+        let before = above.checked_sub(1).map(|index| self.log[index].zxid);
         let mut piece = LogPiece::new(before, 0);
-        for logged in self.log[above..].iter().take_while(|l| l.zxid <= through).take(TXNS) {
+        for logged in
+            self.log[above..].iter().take_while(|logged| logged.zxid <= through).take(TXNS)
+        {
             piece.push(logged.zxid, &logged.txn);
         }
         (after.0 % 23 != 7).then_some(piece)
@@ -362,6 +367,7 @@ impl Disk {
         if self.is_damaged {
             return Ok(Recovered { epochs: self.epochs, ..loader.finish() });
         }
+
         let newest = self.snapshots.last();
         if let Some(saved) = newest {
             for piece in &saved.pieces {
@@ -370,11 +376,13 @@ impl Disk {
             loader.snapshot_end(saved.zxid)?;
             show(loader.tree(), None);
         }
+
         let (from, above) = newest.map_or((0, Zxid::NONE), |saved| (saved.log_from, saved.zxid));
         for logged in self.log[from..].iter().filter(|logged| logged.zxid > above) {
             loader.txn(logged.zxid, &logged.txn)?;
             show(loader.tree(), Some(logged));
         }
+
         let mut recovered = loader.finish();
         recovered.epochs = self.epochs;
         Ok(recovered)
@@ -388,8 +396,9 @@ impl Disk {
     pub fn crash(&mut self, loss: Loss, rng: &mut Rng) -> Result<(), String> {
         self.writing = None;
         self.fails = false;
-        let under_way = self.work.pop_front().map(|(_, work)| work);
+        let in_progress = self.work.pop_front().map(|(_, work)| work);
         self.work.clear();
+
         match loss {
             Loss::Process => {
                 let keep = self.durable + rng.below(self.log.len() - self.durable + 1);
@@ -399,7 +408,7 @@ impl Disk {
         }
         self.durable = self.log.len();
         // The write in progress is either complete or absent.
-        if let Some(work @ (Work::Epochs(_) | Work::Publish(..) | Work::Reload(_))) = under_way
+        if let Some(work @ (Work::Epochs(_) | Work::Publish(..) | Work::Reload(_))) = in_progress
             && rng.one_in(2)
         {
             self.take_effect(work);

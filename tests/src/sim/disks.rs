@@ -16,11 +16,13 @@ impl World {
         match fault {
             Fault::HungDisk => self.hang_disk(server),
             Fault::Refusal => {
-                let one = *self.rng.pick(&Errand::ALL);
-                let errands = if self.rng.one_in(3) { &Errand::ALL[..] } else { &[one] };
+                let operation = *self.rng.pick(&Errand::ALL);
+                let operations = if self.rng.one_in(3) { &Errand::ALL[..] } else { &[operation] };
                 let for_ms = if self.rng.one_in(2) { 0 } else { self.rng.below(5_000) as i64 };
-                self.note(|| format!("S{} disk will refuse {errands:?} for {for_ms}", server + 1));
-                self.servers[server].disk.refuse(Refusal::new(name, errands, for_ms));
+                self.note(|| {
+                    format!("S{} disk will refuse {operations:?} for {for_ms}", server + 1)
+                });
+                self.servers[server].disk.refuse(Refusal::new(name, operations, for_ms));
             }
             Fault::NoRoom => {
                 for state in &mut self.servers {
@@ -28,15 +30,19 @@ impl World {
                     state.disk.refuse(Refusal::new(name, &[Errand::Database], for_ms));
                 }
             }
-            _ => self.servers.iter_mut().for_each(|state| state.disk.damage_next_cut(true)),
+            _ => {
+                for state in &mut self.servers {
+                    state.disk.damage_next_cut(true);
+                }
+            }
         }
     }
 
     fn hang_disk(&mut self, server: usize) {
         // Keep simultaneous hangs rare, because the ensemble makes no progress while most disks
         // hang.
-        let others = self.servers.iter().any(|state| state.disk_hangs_until_ms > 0);
-        if self.servers[server].replica.is_none() || (others && !self.rng.one_in(4)) {
+        let any_hangs = self.servers.iter().any(|state| state.disk_hangs_until_ms > 0);
+        if self.servers[server].replica.is_none() || (any_hangs && !self.rng.one_in(4)) {
             return;
         }
         let for_ms = HANG_MS_MIN + self.rng.below((HANG_MS_MAX - HANG_MS_MIN) as usize) as i64;
@@ -61,7 +67,8 @@ impl World {
         if !self.servers[server].disk.may_refuse() || self.rng.one_in(2) {
             return;
         }
-        let (now_ms, done_ms) = (self.now_ms, self.disk_ms(server));
+        let now_ms = self.now_ms;
+        let done_ms = self.disk_ms(server);
         if let Some(name) = self.servers[server].disk.refuse_begun(now_ms, done_ms) {
             self.counts.count(name);
         }
@@ -83,6 +90,7 @@ impl World {
             }
             Some(Err(text)) => self.fail(super::invariants::broken("cuts_see_what_matters", text)),
         }
+
         let disk = &mut self.servers[server].disk;
         let (refused, first) = disk.refuse_due(self.now_ms, &mut self.rng)?;
         self.note(|| format!("S{} disk refuses: {refused:?}", server + 1));

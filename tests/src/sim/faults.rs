@@ -16,10 +16,10 @@ impl World {
     /// Schedules the next fault.
     pub(super) fn draw_fault(&mut self) {
         let every_ms = self.plan.fault_every_ms;
-        let none = every_ms == 0 || self.plan.faults.is_empty();
-        self.next_fault_ms = match none {
-            true => i64::MAX,
-            false => self.now_ms + 1 + self.rng.below(2 * every_ms) as i64,
+        self.next_fault_ms = if every_ms == 0 || self.plan.faults.is_empty() {
+            i64::MAX
+        } else {
+            self.now_ms + 1 + self.rng.below(2 * every_ms) as i64
         };
     }
 
@@ -85,7 +85,10 @@ impl World {
                 let port = *self.rng.pick(&[Port::Quorum, Port::Election]);
                 self.firewall(server, port);
             }
-            Fault::Reset | Fault::HalfOpen | Fault::Flap => return self.break_link(fault),
+            Fault::Reset | Fault::HalfOpen | Fault::Flap => {
+                self.break_link(fault);
+                return;
+            }
             Fault::Pause if up => self.stand_still(server),
             Fault::Hangup => {
                 let client = self.rng.below(self.clients.len());
@@ -96,23 +99,35 @@ impl World {
                 let for_ms = self.rng.below(3_000) as i64;
                 self.servers[server].disk_slow_until_ms = self.now_ms + for_ms;
             }
-            Fault::FailedSync if up => return self.servers[server].disk.fail_next(true),
             Fault::FullDisk if up && self.servers[server].paused_until_ms <= self.now_ms => {
                 self.full_disk(server);
             }
-            Fault::BitFlip => return self.flip(),
             Fault::ClockJump => self.jump_clock_at_random(server),
-            Fault::Wipe => return self.wipe(server),
-            Fault::Reconfig => return self.change_members(),
-            // These faults are counted only when they take effect.
-            Fault::WrongCertificate => return self.give_wrong_certificate(server),
-            Fault::HungDisk | Fault::Refusal | Fault::NoRoom | Fault::DamagedCut => {
-                return self.trouble_disk(fault, server);
+            _ => {
+                self.inject_conditional_fault(fault, server);
+                return;
             }
-            _ if fault.is_of_operator() => return self.operate(fault, server),
-            _ => return,
         }
+
         self.counts.count(fault.name());
+    }
+
+    /// Injects the faults that may have no effect. Each one is counted where it takes effect.
+    fn inject_conditional_fault(&mut self, fault: Fault, server: usize) {
+        match fault {
+            Fault::FailedSync if self.servers[server].replica.is_some() => {
+                self.servers[server].disk.fail_next(true);
+            }
+            Fault::BitFlip => self.flip(),
+            Fault::Wipe => self.wipe(server),
+            Fault::Reconfig => self.change_members(),
+            Fault::WrongCertificate => self.give_wrong_certificate(server),
+            Fault::HungDisk | Fault::Refusal | Fault::NoRoom | Fault::DamagedCut => {
+                self.trouble_disk(fault, server);
+            }
+            _ if fault.is_of_operator() => self.operate(fault, server),
+            _ => {}
+        }
     }
 
     fn jump_clock_at_random(&mut self, server: usize) {
@@ -123,11 +138,13 @@ impl World {
 
     /// Makes a client drop its connection without the server noticing. Held clients are preferred.
     pub(super) fn abandon_any(&mut self) {
-        let is_held =
-            |client: &usize| self.connection(*client).is_some_and(|it| !self.serves(it.0));
+        let is_held = |client: &usize| {
+            self.connection(*client).is_some_and(|(server, _)| !self.serves(server))
+        };
         let held: Vec<usize> = (0..self.clients.len()).filter(is_held).collect();
         let any = self.rng.below(self.clients.len());
-        self.abandon(held.get(any % held.len().max(1)).copied().unwrap_or(any));
+        let client = if held.is_empty() { any } else { held[any % held.len()] };
+        self.abandon(client);
     }
 
     fn stand_still(&mut self, server: usize) {
@@ -139,8 +156,9 @@ impl World {
     }
 
     pub(super) fn newest_leader(&self) -> Option<usize> {
-        let leads = |at: &usize| self.servers[*at].replica.as_ref().and_then(Replica::leads);
-        (0..self.servers.len()).filter(|at| leads(at).is_some()).max_by_key(leads)
+        let leads =
+            |server: &usize| self.servers[*server].replica.as_ref().and_then(Replica::leads);
+        (0..self.servers.len()).filter(|server| leads(server).is_some()).max_by_key(leads)
     }
 
     /// Partitions the servers into two sides. In half of the cases, the clients are partitioned
@@ -172,8 +190,8 @@ impl World {
 
     /// Continues a rolling restart once all servers are serving or the wait has timed out.
     pub(super) fn roll(&mut self) {
-        let whole = self.servers.iter().all(|server| server.serving);
-        if (whole || self.now_ms > self.rolls_at_ms + ROLL_MS)
+        let all_serving = self.servers.iter().all(|server| server.serving);
+        if (all_serving || self.now_ms > self.rolls_at_ms + ROLL_MS)
             && let Some(server) = self.rolling.pop_front()
         {
             self.rolls_at_ms = self.now_ms;
@@ -185,16 +203,18 @@ impl World {
     /// Makes a client request a random reconfig. The fault is counted when the reconfig takes
     /// effect.
     fn change_members(&mut self) {
-        let able = |client: &super::client::Client| {
+        let eligible = |client: &super::client::Client| {
             client.mirror.is_none() && client.phase == Phase::Open && !client.closes()
         };
-        let able: Vec<usize> =
-            (0..self.clients.len()).filter(|n| able(&self.clients[*n])).collect();
-        if !self.plan.reconfigs || able.is_empty() {
+        let eligible: Vec<usize> =
+            (0..self.clients.len()).filter(|client| eligible(&self.clients[*client])).collect();
+        if !self.plan.reconfigs || eligible.is_empty() {
             return;
         }
-        let client = *self.rng.pick(&able);
-        let (mut joining, mut leaving) = (Vec::new(), Vec::new());
+
+        let client = *self.rng.pick(&eligible);
+        let mut joining = Vec::new();
+        let mut leaving = Vec::new();
         for _ in 0..*self.rng.pick(&[1, 1, 1, 2, 3]) {
             let server = self.rng.below(self.servers.len());
             let voter = self.monitor.newest_members().is_voter(server as i64 + 1);
@@ -205,7 +225,9 @@ impl World {
                 kind => joining.push(super::line(server, if voter { kind == 3 } else { kind < 5 })),
             }
         }
-        let (joining, leaving) = (joining.join(","), leaving.join(","));
+
+        let joining = joining.join(",");
+        let leaving = leaving.join(",");
         self.note(|| format!("client {client} wants joining={joining} leaving={leaving}"));
         self.ask(client, Request::Reconfig(joining, leaving));
     }
@@ -220,7 +242,10 @@ impl World {
             Fault::Mend => {
                 self.end_partitions();
             }
-            Fault::Halves => return self.halve(side),
+            Fault::Halves => {
+                self.halve(side);
+                return;
+            }
             Fault::Isolate => {
                 let inward = side[server];
                 for other in (0..count).filter(|other| *other != server) {
@@ -263,11 +288,14 @@ impl World {
         let links = self.net.links.iter().filter(|(end, _)| is_wanted(end));
         let all: Vec<_> = links.map(|(end, other)| (*end, *other)).collect();
         let Some((end, other)) = all.get(self.rng.below(all.len().max(1))).copied() else { return };
+
         self.counts.count(fault.name());
-        let (rng, now_ms) = (&mut self.rng, self.now_ms);
+        let rng = &mut self.rng;
+        let now_ms = self.now_ms;
         if fault == Fault::HalfOpen {
             self.net.deaf.extend([end, other]);
-            return self.net.send(rng, now_ms, false, end, Packet::Closed);
+            self.net.send(rng, now_ms, false, end, Packet::Closed);
+            return;
         }
         self.net.send(rng, now_ms, false, end, Packet::Closed);
         self.net.send(rng, now_ms, false, other, Packet::Closed);
@@ -276,14 +304,14 @@ impl World {
     /// Flips a bit in the durable data of a stopped server. Recovery must either fail or find every
     /// transaction.
     fn flip(&mut self) {
-        let down = |at: &usize| self.servers[*at].replica.is_none();
+        let down = |server: &usize| self.servers[*server].replica.is_none();
         let down: Vec<usize> = (0..self.servers.len()).filter(down).collect();
         if down.is_empty() {
             return;
         }
         let server = *self.rng.pick(&down);
-        let found = self.servers[server].disk.flip(&mut self.rng);
-        match found {
+        let result = self.servers[server].disk.flip(&mut self.rng);
+        match result {
             None => {}
             Some(Ok(())) => self.counts.count("bit flip"),
             Some(Err(text)) => self.fail(super::invariants::broken("bit_flips_are_seen", text)),
@@ -293,11 +321,14 @@ impl World {
     fn wipe(&mut self, server: usize) {
         // Wipe a disk only while all other servers are healthy, because data lost on a majority
         // cannot be recovered.
-        let whole = (0..self.servers.len()).all(|other| other == server || self.is_healthy(other));
+        let others_healthy =
+            (0..self.servers.len()).all(|other| other == server || self.is_healthy(other));
         let voters = self.monitor.newest_members().voters().count();
-        if !self.plan.wipes || !whole || voters < 3 || self.monitor.may_vote_alone(server) {
+        if !self.plan.wipes || !others_healthy || voters < 3 || self.monitor.may_vote_alone(server)
+        {
             return;
         }
+
         self.counts.count(Fault::Wipe.name());
         self.crash(server, Loss::Power);
         self.monitor.on_wipe(server, &self.servers[server].disk);

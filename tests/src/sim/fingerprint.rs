@@ -38,7 +38,9 @@ impl Fingerprint {
         self.mix(kind << 32 | bytes.len() as u64);
         self.mix(detail);
         let (words, rest) = bytes.as_chunks();
-        words.iter().for_each(|word| self.mix(u64::from_le_bytes(*word)));
+        for word in words {
+            self.mix(u64::from_le_bytes(*word));
+        }
         self.mix(rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)));
     }
 }

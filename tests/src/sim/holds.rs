@@ -66,16 +66,17 @@ impl Holds {
 
     pub fn on_opened(&mut self, session: i64, opened: Opened) {
         // A partitioned server may open a connection long after its client has made a newer one.
-        let all = self.opened.entry(session).or_default();
-        all.push(opened);
-        all.sort_by_key(|it| self.answered_ms[&(it.server, it.conn)]);
+        let handshakes = self.opened.entry(session).or_default();
+        handshakes.push(opened);
+        handshakes.sort_by_key(|opened| self.answered_ms[&(opened.server, opened.conn)]);
     }
 
     pub fn on_log(&mut self, server: usize, line: &str, now_ms: i64) {
         let joins =
-            ["ensemble: following", "ensemble: leading"].iter().any(|it| line.starts_with(it));
-        if let Some(pause) =
-            self.pauses.get_mut(&server).filter(|_| joins && !line.contains("took_ms"))
+            line.starts_with("ensemble: following") || line.starts_with("ensemble: leading");
+        if joins
+            && !line.contains("took_ms")
+            && let Some(pause) = self.pauses.get_mut(&server)
         {
             pause.joined_ms = now_ms;
         }
@@ -87,10 +88,12 @@ impl Holds {
     /// established by delayed acknowledgments cannot commit anything.
     fn i40_moved_clients_are_not_released(&self, server: usize, epoch: i64, pause: &Pause) -> Held {
         for (conn, (session, _)) in &pause.conns {
-            let all = self.opened.get(session).into_iter().flatten();
-            let mut later = all.skip_while(|it| (it.server, it.conn) != (server, *conn)).skip(1);
+            let handshakes = self.opened.get(session).into_iter().flatten();
+            let mut later = handshakes
+                .skip_while(|opened| (opened.server, opened.conn) != (server, *conn))
+                .skip(1);
             if let Some(Opened { at_ms, .. }) =
-                later.find(|it| it.at_ms < pause.joined_ms && it.epoch <= epoch)
+                later.find(|opened| opened.at_ms < pause.joined_ms && opened.epoch <= epoch)
             {
                 let text = format!("S{}: {session:#x} has moved at {at_ms}", server + 1);
                 return Err(broken("i40_moved_clients_are_not_released", text));
@@ -102,7 +105,7 @@ impl Holds {
     /// Returns when a different server first succeeded the leader of `epoch`.
     fn successor_ms(&self, epoch: i64) -> Option<i64> {
         let (leader, _) = self.epochs.get(&epoch)?;
-        let later = self.epochs.range(epoch + 1..).map(|(_, it)| it);
+        let later = self.epochs.range(epoch + 1..).map(|(_, leadership)| leadership);
         later.filter(|(server, _)| server != leader).map(|(_, at_ms)| *at_ms).min()
     }
 }
@@ -137,6 +140,7 @@ impl World {
             // The response was in flight during a restart. Only open connections are handed over.
             None => Some((*conn, self.clients[*state.conns.get(conn)?].session)),
         });
+
         for (conn, session) in Vec::from_iter(opened) {
             let calls = self.holds.parked_calls.remove(&(server, conn)).unwrap_or_default();
             self.holds.parked_until_ms.extend(calls.into_iter().map(|call| (call, self.now_ms)));
@@ -147,20 +151,26 @@ impl World {
 
     /// Updates the hold state after a step, and checks any connections that were released.
     pub(super) fn follow_holds(&mut self, server: usize) {
-        let (state, holds) = (&mut self.servers[server], &mut self.holds);
+        let state = &mut self.servers[server];
+        let holds = &mut self.holds;
         let Some(replica) = &mut state.replica else { return };
         if let Some(epoch) = replica.leads() {
             holds.epochs.entry(epoch).or_insert((server, self.now_ms));
         }
+
         let Some(pause) = holds.pauses.get_mut(&server) else { return };
         let is_open =
             |conn: &u32| state.conns.contains_key(conn) && !holds.closed.contains(&(server, *conn));
         pause.conns.retain(|conn, _| is_open(conn));
         if state.serving {
-            pause.conns.keys().for_each(|_| self.counts.count(HOLD_EVENTS[0]));
+            for _ in pause.conns.keys() {
+                self.counts.count(HOLD_EVENTS[0]);
+            }
             let pause = holds.pauses.remove(&server).expect("it was found just now");
-            let again = std::mem::take(&mut replica.measures().counts.writes_sent_again);
-            (0..again).for_each(|_| self.counts.count(HOLD_EVENTS[1]));
+            let resent = std::mem::take(&mut replica.measures().counts.writes_sent_again);
+            for _ in 0..resent {
+                self.counts.count(HOLD_EVENTS[1]);
+            }
             let epoch = state.disk.epochs().current;
             self.hold(self.holds.i40_moved_clients_are_not_released(server, epoch, &pause));
         }
@@ -170,10 +180,13 @@ impl World {
     /// the step's remaining effects, which the replica's role already reflects.
     pub(super) fn i37_held_clients_get_nothing(&self, server: usize, later: &[Effect]) -> Held {
         let state = &self.servers[server];
-        let ends_read_only = |effect: &Effect| matches!(effect, Effect::Log { line, .. } if line.ends_with("read-only mode has ended"));
+        let ends_read_only = |effect: &Effect| match effect {
+            Effect::Log { line, .. } => line.ends_with("read-only mode has ended"),
+            _ => false,
+        };
         if state.serving
             || later.iter().any(ends_read_only)
-            || state.replica.as_ref().is_none_or(|it| it.role() == ServerRole::ReadOnly)
+            || state.replica.as_ref().is_none_or(|replica| replica.role() == ServerRole::ReadOnly)
         {
             return Ok(());
         }
@@ -186,12 +199,18 @@ impl World {
     pub(super) fn i38_holds_end_in_time(&self) -> Held {
         for (server, pause) in &self.holds.pauses {
             let state = &self.servers[*server];
-            let successor = self.holds.successor_ms(pause.epoch);
-            let lost_ms = successor.filter(|_| !self.plan.is_witnessed()).unwrap_or(i64::MAX);
-            let able_ms = pause.since_ms.max(state.paused_until_ms).max(state.started_ms);
-            for (conn, (_, timeout_ms)) in pause.conns.iter().filter(|_| state.replica.is_some()) {
+            if state.replica.is_none() {
+                continue;
+            }
+
+            let lost_ms = match self.holds.successor_ms(pause.epoch) {
+                Some(successor_ms) if !self.plan.is_witnessed() => successor_ms,
+                _ => i64::MAX,
+            };
+            let runnable_ms = pause.since_ms.max(state.paused_until_ms).max(state.started_ms);
+            for (conn, (_, timeout_ms)) in &pause.conns {
                 let due_ms = pause.since_ms.min(lost_ms) + state.config.hold_ms.min(timeout_ms / 3);
-                if self.now_ms > due_ms.max(able_ms) + 1 {
+                if self.now_ms > due_ms.max(runnable_ms) + 1 {
                     let text = format!("S{} holds connection {conn} after {due_ms}", server + 1);
                     return Err(broken("i38_holds_end_in_time", text));
                 }

@@ -24,7 +24,8 @@ impl World {
         }
         let mut now = self.now_of(server);
         let state = &mut self.servers[server];
-        (state.boots, state.started_ms) = (state.boots + 1, self.now_ms);
+        state.boots += 1;
+        state.started_ms = self.now_ms;
         state.restart_at_ms = None;
         state.paused_until_ms = 0;
         state.dies_behind = None;
@@ -36,19 +37,23 @@ impl World {
             ensemble.members = list_of_joiner(list, server);
             ensemble.proposed = None;
         }
+
         let (mut config, recovered) = match self.boot(server) {
             Ok(booted) => booted,
-            Err(why) => {
-                self.note(|| format!("S{} does not start: {why}", server + 1));
+            Err(reason) => {
+                self.note(|| format!("S{} does not start: {reason}", server + 1));
                 self.counts.count("start refused");
                 self.lose_clients(server);
-                return self.undo_change(server);
+                self.undo_change(server);
+                return;
             }
         };
-        let (epochs, last) = (recovered.epochs, recovered.tree.last_zxid());
+
+        let epochs = recovered.epochs;
+        let last = recovered.tree.last_zxid();
         let state = &self.servers[server];
-        let held = self.monitor.on_start(server, &state.config, &recovered, &state.disk);
-        self.hold(held);
+        let result = self.monitor.on_start(server, &state.config, &recovered, &state.disk);
+        self.hold(result);
         self.note(|| format!("S{} starts {epochs:?} {last}", server + 1));
         let state = &mut self.servers[server];
         state.serving = state.is_standalone;
@@ -65,6 +70,7 @@ impl World {
         if self.servers[server].replica.take().is_none() {
             return;
         }
+
         self.note(|| format!("S{} ends, {loss:?}", server + 1));
         let state = &mut self.servers[server];
         state.serving = false;
@@ -74,6 +80,7 @@ impl World {
         state.disk_hangs_until_ms = 0;
         state.held.clear();
         state.withheld.clear();
+
         let lost = state.disk.crash(loss, &mut self.rng);
         let boot = state.boots;
         for (end, other) in self.net.links_of(server, boot) {
@@ -85,11 +92,12 @@ impl World {
         if loss == Loss::Power {
             self.net.powered_off.insert(server);
         }
+
         if let Err(text) = lost {
             self.fail(broken("recovery_keeps_what_is_durable", text));
         }
-        let held = self.monitor.on_stop(server, &self.servers[server].disk);
-        self.hold(held);
+        let result = self.monitor.on_stop(server, &self.servers[server].disk);
+        self.hold(result);
         self.hold_durability();
     }
 
@@ -100,14 +108,15 @@ impl World {
         let mut effects = std::mem::take(&mut self.effects);
         replica.step(now, event, &mut effects);
         self.servers[server].due_ms = replica.deadline(now);
+
         self.steps += 1;
         self.fingerprint.mix((server as u64) << 48 ^ self.now_ms as u64);
         self.fingerprint.mix_effects(&effects);
         self.follow_handshakes(server);
-        let lives = self.carry_out(server, &effects);
+        let is_alive = self.carry_out(server, &effects);
         effects.clear();
         self.effects = effects;
-        if lives {
+        if is_alive {
             self.follow_holds(server);
             self.check(server);
         }
@@ -117,8 +126,8 @@ impl World {
     fn check(&mut self, server: usize) {
         let state = &self.servers[server];
         let Some(replica) = &state.replica else { return };
-        let held = self.monitor.on_step(server, replica, state.serving);
-        let grew = self.hold(held);
+        let result = self.monitor.on_step(server, replica, state.serving);
+        let grew = self.hold(result);
         if grew {
             self.hold_durability();
         }
@@ -126,8 +135,8 @@ impl World {
 
     /// Checks that every transaction ever served is on the disks of a quorum.
     pub(super) fn hold_durability(&mut self) {
-        let held = self.monitor.durability(self.servers.iter().map(|server| &server.disk));
-        self.hold(held);
+        let result = self.monitor.durability(self.servers.iter().map(|server| &server.disk));
+        self.hold(result);
     }
 
     /// Invariant 42: a server may apply transactions before they are durable, but no other file may
@@ -151,15 +160,15 @@ impl World {
 
     /// Carries out the replica's effects in order. Returns false if the process crashed partway.
     fn carry_out(&mut self, server: usize, effects: &Effects) -> bool {
-        for (at, effect) in effects.list.iter().enumerate() {
-            if let Some(left) = &mut self.servers[server].dies_behind {
-                if *left == 0 {
+        for (index, effect) in effects.list.iter().enumerate() {
+            if let Some(remaining) = &mut self.servers[server].dies_behind {
+                if *remaining == 0 {
                     self.counts.count("crash between effects");
                     let loss = self.loss();
                     self.down(server, loss, 2_000);
                     return false;
                 }
-                *left -= 1;
+                *remaining -= 1;
             }
             match effect {
                 Effect::Append { .. }
@@ -175,9 +184,9 @@ impl World {
                     self.carry_out_on_net(server, effect, &effects.bytes);
                 }
                 Effect::Send { conn, frames } => {
-                    self.hold(self.i37_held_clients_get_nothing(server, &effects.list[at..]));
+                    self.hold(self.i37_held_clients_get_nothing(server, &effects.list[index..]));
                     let bytes = planted::in_replies(&effects.bytes[frames.clone()]);
-                    self.observe_output(server, *conn, &bytes, &effects.list[at..]);
+                    self.observe_output(server, *conn, &bytes, &effects.list[index..]);
                     self.tell_client(server, *conn, |client| {
                         Packet::ToClient(client, conn.0, bytes)
                     });
@@ -194,8 +203,8 @@ impl World {
                     }
                     self.witness_log(server, line);
                     self.holds.on_log(server, line, self.now_ms);
-                    let held = self.monitor.on_log(server, line, self.now_ms);
-                    self.hold(held);
+                    let result = self.monitor.on_log(server, line, self.now_ms);
+                    self.hold(result);
                 }
                 Effect::MembersProposed { .. }
                 | Effect::SaveCluster { .. }
@@ -249,8 +258,8 @@ impl World {
 
     /// Records that a membership has become active on a server.
     fn take_members(&mut self, server: usize, members: &Members, kept: bool) {
-        let held = self.monitor.on_members(server, &self.with_first_hosts(members));
-        if self.hold(held) {
+        let result = self.monitor.on_members(server, &self.with_first_hosts(members));
+        if self.hold(result) {
             self.counts.count(Fault::Reconfig.name());
         }
         let ensemble = self.servers[server].config.ensemble.as_mut();
@@ -280,8 +289,9 @@ impl World {
                 let port = self.net.ports[&from];
                 let Server { disk, serving, .. } = &self.servers[server];
                 let sent = planted::in_sent(&bytes[range.clone()], *serving, disk);
-                let held = self.monitor.on_sent(from, other, port, &sent, disk);
-                self.hold(held);
+                let result = self.monitor.on_sent(from, other, port, &sent, disk);
+                self.hold(result);
+
                 let received = planted::in_received(&sent);
                 let mut rest = &received[..];
                 // Split the bytes at arbitrary points, as TCP may.
@@ -329,18 +339,18 @@ impl World {
             }
             Effect::SaveEpochs { epochs } => {
                 self.flush(server);
-                let at = self.disk_ms(server);
-                self.servers[server].disk.push(at, Work::Epochs(*epochs));
+                let done_ms = self.disk_ms(server);
+                self.servers[server].disk.push(done_ms, Work::Epochs(*epochs));
                 self.release_withheld(server, Bug::Zk4643);
             }
             Effect::Reload { cut } => {
                 self.flush(server);
-                let at = self.disk_ms(server);
-                self.servers[server].disk.push(at, Work::Reload(*cut));
+                let done_ms = self.disk_ms(server);
+                self.servers[server].disk.push(done_ms, Work::Reload(*cut));
             }
             Effect::ReadLog { peer, after, through, .. } => {
-                let at = self.disk_ms(server);
-                self.servers[server].disk.push(at, Work::Read(*peer, *after, *through));
+                let done_ms = self.disk_ms(server);
+                self.servers[server].disk.push(done_ms, Work::Read(*peer, *after, *through));
             }
             Effect::SnapshotBegin { zxid, replaces } => {
                 if !replaces {
@@ -352,9 +362,9 @@ impl World {
             }
             Effect::SnapshotAbandon => self.servers[server].disk.abandon_snapshot(),
             Effect::SnapshotBytes { piece, last } => {
-                let at = self.disk_ms(server);
+                let done_ms = self.disk_ms(server);
                 let disk = &mut self.servers[server].disk;
-                disk.snapshot_piece(&bytes[piece.clone()], *last, at);
+                disk.snapshot_piece(&bytes[piece.clone()], *last, done_ms);
             }
             other => unreachable!("{other:?} is not the disk's"),
         }
@@ -363,25 +373,28 @@ impl World {
     pub(super) fn append(&mut self, server: usize, zxid: Zxid, txn: &[u8]) {
         let state = &self.servers[server];
         let leads = state.replica.as_ref().and_then(Replica::leads);
-        if let Some(replica) = state.replica.as_ref().filter(|_| leads.is_some()) {
-            let held = self.monitor.on_proposing(server, replica, zxid);
-            self.hold(held);
+        if leads.is_some()
+            && let Some(replica) = &state.replica
+        {
+            let result = self.monitor.on_proposing(server, replica, zxid);
+            self.hold(result);
         }
-        let held = self.monitor.on_append(server, leads, zxid, txn, &state.disk, self.now_ms);
-        let txn = self.hold(held);
+        let result = self.monitor.on_append(server, leads, zxid, txn, &state.disk, self.now_ms);
+        let txn = self.hold(result);
         self.servers[server].disk.append(zxid, txn);
     }
 
     fn flush(&mut self, server: usize) {
         if self.servers[server].disk.wants_sync() {
-            let at = self.disk_ms(server);
-            self.servers[server].disk.sync(at);
+            let done_ms = self.disk_ms(server);
+            self.servers[server].disk.sync(done_ms);
         }
     }
 
     fn dial(&mut self, from: End, addresses: &[(String, u16)], port: Port) {
         let Some(server) = self.resolve(from.server, addresses) else {
-            return self.net.send(&mut self.rng, self.now_ms, false, from, Packet::Closed);
+            self.net.send(&mut self.rng, self.now_ms, false, from, Packet::Closed);
+            return;
         };
         self.net.dialing.insert(from);
         self.try_dial(from, DialAttempt { server, port, retries: 0 });
@@ -394,15 +407,19 @@ impl World {
             return;
         }
         let Some(wait_ms) = DIAL_WAITS_MS.get(retries) else {
-            return self.net.put(now_ms, from, Packet::Closed);
+            self.net.put(now_ms, from, Packet::Closed);
+            return;
         };
         if !self.net.answers_dial(from.server, to, port) {
             self.net.dialing.insert(from);
             let retry = Packet::Redial(DialAttempt { retries: retries + 1, ..attempt });
-            return self.net.put(now_ms + wait_ms, from, retry);
+            self.net.put(now_ms + wait_ms, from, retry);
+            return;
         }
+
         if self.servers[to].replica.is_none() || self.servers[to].is_standalone {
-            return self.net.send(&mut self.rng, now_ms, false, from, Packet::Closed);
+            self.net.send(&mut self.rng, now_ms, false, from, Packet::Closed);
+            return;
         }
         let other = self.net.connect(from, to, self.servers[to].boots, port);
         self.monitor.on_dial(from, other, port);
@@ -421,8 +438,10 @@ impl World {
     /// Delivers a packet, or queues it if the receiver is paused or partitioned.
     pub(super) fn deliver(&mut self, to: End, packet: Packet) {
         if let Packet::ToClient(..) | Packet::ClientClosed(..) = packet {
-            return self.deliver_to_client(to, packet);
+            self.deliver_to_client(to, packet);
+            return;
         }
+
         let server = &mut self.servers[to.server];
         let conn = match packet {
             Packet::ToServer(conn, _) | Packet::Unread(conn) | Packet::Gone(conn) => Some(conn),
@@ -432,15 +451,21 @@ impl World {
         if !conn.map_or(is_for_process, |conn| server.conns.contains_key(&conn)) {
             return;
         }
-        if let Some(restart) = server.restart.as_mut().filter(|_| conn.is_some()) {
-            return restart.unread.push((to, packet));
+        if conn.is_some()
+            && let Some(restart) = &mut server.restart
+        {
+            restart.unread.push((to, packet));
+            return;
         }
         if server.paused_until_ms > self.now_ms {
-            return server.held.push_back((to, packet));
+            server.held.push_back((to, packet));
+            return;
         }
         if let Some(conn) = conn {
-            return self.deliver_from_client(to.server, ConnId(conn), packet);
+            self.deliver_from_client(to.server, ConnId(conn), packet);
+            return;
         }
+
         let Some(packet) = self.net.pass_or_block(to, packet) else { return };
         let peer = to.peer;
         let linked = self.net.links.get(&to).copied();
@@ -487,7 +512,7 @@ impl World {
         let now_ms = self.now_ms;
         let state = &mut self.servers[server];
         if state.replica.is_none() {
-            if state.restart_at_ms.is_some_and(|at| now_ms >= at) {
+            if state.restart_at_ms.is_some_and(|restart_ms| now_ms >= restart_ms) {
                 self.start(server);
             }
             return;
@@ -495,16 +520,20 @@ impl World {
         if state.paused_until_ms > now_ms {
             return;
         }
+
         if state.disk_full_until_ms > 0 {
             if state.disk_full_until_ms > now_ms {
-                return self.tick_replica(server);
+                self.tick_replica(server);
+                return;
             }
             state.disk_full_until_ms = 0;
             self.step(server, Event::DiskSpace { available: true });
         }
         if self.disk_hangs(server) {
-            return self.tick_replica(server);
+            self.tick_replica(server);
+            return;
         }
+
         while self.servers[server].disk.next_ms() <= now_ms {
             let state = &mut self.servers[server];
             if state.disk.fails_next() {
@@ -516,7 +545,10 @@ impl World {
                 return;
             }
             match self.refused_work(server) {
-                Some(Refused::Ends) => return self.down(server, Loss::Process, 4_000),
+                Some(Refused::Ends) => {
+                    self.down(server, Loss::Process, 4_000);
+                    return;
+                }
                 Some(Refused::Told(done)) => self.on_disk_done(server, done),
                 None => {
                     let skipped = self.skip_disk_work(server);
@@ -532,8 +564,8 @@ impl World {
 
     fn on_disk_done(&mut self, server: usize, done: Done) {
         let disk = &self.servers[server].disk;
-        let held = self.monitor.on_disk(server, &done, disk, self.now_ms);
-        let shrank = self.hold(held);
+        let result = self.monitor.on_disk(server, &done, disk, self.now_ms);
+        let shrank = self.hold(result);
         if shrank {
             self.hold_durability();
         }

@@ -17,7 +17,9 @@ impl World {
         let (mut world, leader) = World::old_followers_miss_a_commit(seed);
         assert!(world.answered(0));
         world.fill(0, "kept", 1);
-        [leader, NEW[0], NEW[1]].into_iter().for_each(|server| world.stop(server, Loss::Power));
+        for server in [leader, NEW[0], NEW[1]] {
+            world.stop(server, Loss::Power);
+        }
         world.empty_disk(NEW[0], &world.monitor.newest_members().clone());
         world.mend();
         for (server, ms) in [(NEW[0], 1_000), (NEW[1], 15_000), (leader, 15_000)] {
@@ -59,14 +61,21 @@ impl World {
     fn old_followers_miss_a_commit(seed: u64) -> (World, usize) {
         let plan = Plan { spares: 2, reconfigs: true, wipes: true, ..Plan::quiet(3, 0) };
         let mut world = World::scripted_from(plan, seed);
-        let (leader, old) = (world.leader(), world.followers());
+        let leader = world.leader();
+        let old = world.followers();
         world.attach(0, leader);
         world.pass(1_500);
         let before = world.logged(leader);
-        old.iter().for_each(|server| world.stall_disk(*server, 200));
+        for server in &old {
+            world.stall_disk(*server, 200);
+        }
         world.reconfigure(0, &NEW.map(|server| line(server, false)), "");
-        assert!(world.pass_until(200, |world| old.iter().all(|it| world.logged(*it) > before)));
-        old.iter().for_each(|server| world.deafen(leader, *server));
+        assert!(
+            world.pass_until(200, |world| old.iter().all(|server| world.logged(*server) > before))
+        );
+        for server in &old {
+            world.deafen(leader, *server);
+        }
         (world, leader)
     }
 }

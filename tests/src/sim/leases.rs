@@ -76,6 +76,7 @@ impl World {
         if is_response {
             self.sessions.active_ms.insert(session, self.now_ms);
         }
+
         let is_connected = self.clients.iter().any(|client| client.at == Some((server, conn.0)))
             && !later.contains(&Effect::Close { conn });
         // A watch event promises nothing to a client that has stopped sending pings.
@@ -122,12 +123,14 @@ impl World {
         if now_ms < self.sessions.next_check_ms || self.plan.is_witnessed() {
             return Ok(());
         }
+
         self.sessions.next_check_ms = now_ms + CHECK_MS;
-        let leader = self.newest_leader().and_then(|at| self.servers[at].replica.as_ref());
+        let leader = self.newest_leader().and_then(|server| self.servers[server].replica.as_ref());
         let epoch = leader.and_then(Replica::leads);
         if std::mem::replace(&mut self.sessions.epoch, epoch) != epoch || self.delays_reports() {
             self.sessions.disturbed_ms = now_ms;
         }
+
         let Some(leader) = leader else { return Ok(()) };
         for SessionStatus { id, timeout_ms, expires_in_ms, .. } in
             leader.sessions_from(false, i64::MIN)

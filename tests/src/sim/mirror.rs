@@ -76,31 +76,36 @@ impl Mirror {
     /// Fails if an event is missing, unexpected or out of order.
     pub fn check(&self, touches: &BTreeMap<String, Vec<(i64, Touch)>>) -> Result<usize, String> {
         let mut count = 0;
-        for stretch in &self.stretches {
-            let Some((last, ..)) = stretch.events.last() else { continue };
-            let mut due: Vec<(i64, Touch, &str)> = Vec::new();
+        for period in &self.stretches {
+            let Some((last, ..)) = period.events.last() else { continue };
+            let mut expected: Vec<(i64, Touch, &str)> = Vec::new();
             for (path, list) in touches {
                 let fresh = list.iter().filter(|(zxid, touch)| {
-                    *zxid > stretch.from && zxid <= last && *touch != Touch::Children
+                    *zxid > period.from && zxid <= last && *touch != Touch::Children
                 });
-                due.extend(fresh.map(|(zxid, touch)| (*zxid, *touch, path.as_str())));
+                expected.extend(fresh.map(|(zxid, touch)| (*zxid, *touch, path.as_str())));
             }
-            let mut told: Vec<(i64, Touch, &str)> =
-                stretch.events.iter().map(|(z, touch, path)| (*z, *touch, path.as_str())).collect();
-            if let Some(pair) = told.windows(2).find(|pair| pair[0].0 > pair[1].0) {
+
+            let mut received: Vec<(i64, Touch, &str)> = period
+                .events
+                .iter()
+                .map(|(zxid, touch, path)| (*zxid, *touch, path.as_str()))
+                .collect();
+            if let Some(pair) = received.windows(2).find(|pair| pair[0].0 > pair[1].0) {
                 return Err(format!("{:?} came before {:?}", pair[0], pair[1]));
             }
-            count += told.len();
+            count += received.len();
             // Some events of the last transaction may have been in flight when the connection
             // closed.
-            due.sort_unstable();
-            told.sort_unstable();
-            let extra = told.iter().find(|event| due.binary_search(event).is_err());
+            expected.sort_unstable();
+            received.sort_unstable();
+            let extra = received.iter().find(|event| expected.binary_search(event).is_err());
             if let Some(extra) = extra {
                 return Err(format!("nothing happened that says {extra:?}"));
             }
-            let missing =
-                due.iter().find(|event| event.0 < *last && told.binary_search(event).is_err());
+            let missing = expected
+                .iter()
+                .find(|event| event.0 < *last && received.binary_search(event).is_err());
             if let Some(missing) = missing {
                 return Err(format!("{missing:?} was not told"));
             }

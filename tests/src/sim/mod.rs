@@ -164,7 +164,8 @@ pub struct World {
 
 /// Returns the `server.N` configuration line for a server.
 pub fn line(server: usize, observer: bool) -> String {
-    let (number, role) = (server + 1, if observer { "observer" } else { "participant" });
+    let number = server + 1;
+    let role = if observer { "observer" } else { "participant" };
     format!("server.{number}=host{number}:2888:3888:{role};0.0.0.0:2181")
 }
 
@@ -241,21 +242,27 @@ fn config(plan: &Plan, server: usize, seed: u64) -> Config {
 
 fn client(plan: &Plan, number: usize) -> Client {
     let last = plan.clients - 1;
-    let habit = match number {
-        _ if plan.is_witnessed() => Habit::Appends,
-        _ if plan.mirrors && number == last && last > 0 => Habit::Mirrors,
-        // Client 0 always writes.
-        _ if number > 0 && number <= plan.readers => Habit::Reads,
-        _ => Habit::All,
+    let habit = if plan.is_witnessed() {
+        Habit::Appends
+    } else if plan.mirrors && number == last && last > 0 {
+        Habit::Mirrors
+    } else if number > 0 && number <= plan.readers {
+        // Client 0 is never a reader, so that every run has writes.
+        Habit::Reads
+    } else {
+        Habit::All
     };
+
     let mut client = Client::new(number, plan.timeout_ms, habit);
     client.reads_only = plan.read_only && number % 2 == 1;
     client.locally = plan.local_sessions != LocalSessions::Off;
     client.patient = plan.patient && number.is_multiple_of(2);
-    client.manner = match number % 3 {
-        _ if !plan.restless || habit != Habit::All || client.patient => Manner::Settled,
-        2 if !client.reads_only => Manner::Eager,
-        _ => Manner::Recounts,
+    client.manner = if !plan.restless || habit != Habit::All || client.patient {
+        Manner::Settled
+    } else if number % 3 == 2 && !client.reads_only {
+        Manner::Eager
+    } else {
+        Manner::Recounts
     };
     client
 }
@@ -291,6 +298,7 @@ impl World {
             wrong_certificate: None,
             is_standalone: false,
         };
+
         let count = plan.servers();
         World {
             seed,
@@ -327,7 +335,8 @@ impl World {
     /// Returns the disk and last applied zxid of each server that is serving.
     pub fn serving_disks(&self) -> impl Iterator<Item = (&Disk, Zxid)> {
         let serving = self.servers.iter().filter(|server| server.serving);
-        serving.filter_map(|it| Some((&it.disk, it.replica.as_ref()?.tree().last_zxid())))
+        serving
+            .filter_map(|server| Some((&server.disk, server.replica.as_ref()?.tree().last_zxid())))
     }
 
     /// Returns the current simulated time.
@@ -356,8 +365,8 @@ impl World {
     }
 
     /// Unwraps the result of an invariant check, and fails the run on a violation.
-    fn hold<T>(&self, held: Result<T, Broken>) -> T {
-        match held {
+    fn hold<T>(&self, result: Result<T, Broken>) -> T {
+        match result {
             Ok(value) => value,
             Err(broken) => self.fail(broken),
         }
@@ -365,34 +374,38 @@ impl World {
 
     fn fail(&self, broken: Broken) -> ! {
         let Broken { name, text } = broken;
-        let (seed, step, now_ms) = (self.seed, self.steps, self.now_ms);
+        let seed = self.seed;
+        let step = self.steps;
+        let now_ms = self.now_ms;
         panic!("{name}: seed {seed}, step {step}, at {now_ms} ms: {text}");
     }
 
     /// Returns the time of the next scheduled event.
     fn next_ms(&self) -> i64 {
-        let mut at = self.net.next_ms().min(self.next_fault_ms);
+        let mut next_ms = self.net.next_ms().min(self.next_fault_ms);
         for server in &self.servers {
             let own = match &server.replica {
                 None => server.restart_at_ms.unwrap_or(i64::MAX),
                 Some(_) => {
                     let until = [server.disk_full_until_ms, server.disk_hangs_until_ms];
                     let disk_ms = server.disk.next_ms().max(until[0]).max(until[1]);
-                    let full_ms = until.into_iter().filter(|at| *at > 0).min().unwrap_or(i64::MAX);
+                    let full_ms =
+                        until.into_iter().filter(|end_ms| *end_ms > 0).min().unwrap_or(i64::MAX);
                     let held_ms = if server.held.is_empty() { i64::MAX } else { 0 };
                     let due_ms = disk_ms.min(server.due_ms).min(full_ms).min(held_ms);
                     due_ms.max(server.paused_until_ms)
                 }
             };
-            at = at.min(own);
+            next_ms = next_ms.min(own);
         }
+
         for client in &self.clients {
-            at = at.min(client.next_ms);
+            next_ms = next_ms.min(client.next_ms);
             if client.waits() > 0 {
-                at = at.min(client.patience_ms.saturating_add(1));
+                next_ms = next_ms.min(client.patience_ms.saturating_add(1));
             }
         }
-        at.max(self.now_ms + 1)
+        next_ms.max(self.now_ms + 1)
     }
 
     /// Advances the clock to the next event, but not beyond `until_ms`, and runs everything that is
@@ -401,6 +414,7 @@ impl World {
         self.now_ms = self.next_ms().min(until_ms);
         self.record.now_ms = self.now_ms;
         self.hold(self.i38_holds_end_in_time());
+
         for server in 0..self.servers.len() {
             if self.servers[server].paused_until_ms <= self.now_ms {
                 for (to, packet) in std::mem::take(&mut self.servers[server].held) {
@@ -411,12 +425,14 @@ impl World {
         while let Some((to, packet)) = self.net.pop(self.now_ms) {
             self.deliver(to, packet);
         }
+
         for server in 0..self.servers.len() {
             self.tick_server(server);
         }
         for client in 0..self.clients.len() {
             self.drive_client(client);
         }
+
         self.witness_if_due();
         let ends = self.i29_every_request_ends();
         self.hold(ends);
@@ -446,9 +462,9 @@ impl World {
     }
 
     /// Runs the simulation until a condition is true. Returns false if that takes longer than `ms`.
-    pub fn pass_until(&mut self, ms: i64, mut so: impl FnMut(&World) -> bool) -> bool {
+    pub fn pass_until(&mut self, ms: i64, mut condition: impl FnMut(&World) -> bool) -> bool {
         let until_ms = self.now_ms + ms;
-        while !so(self) {
+        while !condition(self) {
             if self.now_ms >= until_ms {
                 return false;
             }

@@ -14,9 +14,12 @@ impl World {
     /// Panics if an invariant is violated.
     pub fn client_moves_unseen(is_unlogged: bool) -> World {
         let mut world = World::scripted_with(|plan| {
-            (plan.clients, plan.timeout_ms, plan.hold_ms) = (2, 20_000, 6_000);
+            plan.clients = 2;
+            plan.timeout_ms = 20_000;
+            plan.hold_ms = 6_000;
         });
-        let (leader, held) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let held = world.followers()[0];
         world.attach(0, held);
         // A second client keeps the hold going, since a hold ends when its last connection closes.
         world.attach(1, held);
@@ -47,7 +50,10 @@ impl World {
     /// Panics if an invariant is violated.
     pub fn client_moves_to_standalone(writes: usize, effects: usize) -> World {
         let mut world = World::scripted_with(|plan| {
-            (plan.voters, plan.observers, plan.clients, plan.story) = (1, 1, 1, Story::Forks);
+            plan.voters = 1;
+            plan.observers = 1;
+            plan.clients = 1;
+            plan.story = Story::Forks;
         });
         world.attach(0, 1);
         world.pass(500);
@@ -80,14 +86,19 @@ impl World {
     /// Panics if an invariant is violated.
     pub fn late_write_meets_a_sync(late: &Request, next: &Request, in_slices: bool) -> World {
         let mut world = World::scripted_with(|plan| {
-            (plan.clients, plan.restless, plan.in_slices) = (2, true, in_slices);
+            plan.clients = 2;
+            plan.restless = true;
+            plan.in_slices = in_slices;
             plan.waits_for_disk = true;
         });
-        let (leader, followers) = (world.leader(), world.followers());
+        let leader = world.leader();
+        let followers = world.followers();
         let read = Request::GetData("/new0".to_owned(), false);
         world.attach(0, followers[0]);
         world.attach(1, leader);
-        ["/own0", "/own1"].into_iter().for_each(|path| world.create(0, path, 1));
+        for path in ["/own0", "/own1"] {
+            world.create(0, path, 1);
+        }
         assert!(world.answered(0));
         world.pause(followers[0], 300);
         world.send(0, late.clone());
@@ -96,7 +107,9 @@ impl World {
         world.pass(400);
         world.fill(1, "new", 1);
         world.pass(1);
-        [Request::Sync, read, next.clone()].into_iter().for_each(|request| world.send(0, request));
+        for request in [Request::Sync, read, next.clone()] {
+            world.send(0, request);
+        }
         world.pass(1_000);
         world
     }

@@ -101,7 +101,7 @@ impl Net {
 
     /// Returns when the next packet arrives, or `i64::MAX` if none is in flight.
     pub fn next_ms(&self) -> i64 {
-        self.flying.first_key_value().map_or(i64::MAX, |((at, _), _)| *at)
+        self.flying.first_key_value().map_or(i64::MAX, |((arrival_ms, _), _)| *arrival_ms)
     }
 
     /// Removes and returns the next packet that is due by `now_ms`.
@@ -120,13 +120,13 @@ impl Net {
     /// Sends a packet; if `streamed`, it arrives after earlier packets to the same end.
     pub fn send(&mut self, rng: &mut Rng, now_ms: i64, streamed: bool, to: End, packet: Packet) {
         let late = rng.one_in(self.late_one_in);
-        let mut at = now_ms + 1 + if late { rng.below(80) } else { rng.below(3) } as i64;
+        let mut arrival_ms = now_ms + 1 + if late { rng.below(80) } else { rng.below(3) } as i64;
         if streamed {
             let last = self.last.entry(to).or_insert(0);
-            at = at.max(*last);
-            *last = at;
+            arrival_ms = arrival_ms.max(*last);
+            *last = arrival_ms;
         }
-        self.put(at, to, packet);
+        self.put(arrival_ms, to, packet);
     }
 
     /// Delays all further stream packets for an endpoint until at least `until_ms`.
@@ -136,9 +136,9 @@ impl Net {
     }
 
     /// Schedules a packet to arrive at an exact time.
-    pub fn put(&mut self, at: i64, to: End, packet: Packet) {
+    pub fn put(&mut self, arrival_ms: i64, to: End, packet: Packet) {
         self.order += 1;
-        self.flying.insert((at, self.order), (to, packet));
+        self.flying.insert((arrival_ms, self.order), (to, packet));
     }
 
     /// Notifies an endpoint that all of its output has been sent.
@@ -182,7 +182,9 @@ impl Net {
     /// Removes the blocked packets for retransmission, in their original order.
     pub fn take_blocked(&mut self) -> Vec<(End, Packet)> {
         let blocked = std::mem::take(&mut self.blocked).into_iter();
-        blocked.flat_map(|(to, packets)| packets.into_iter().map(move |it| (to, it))).collect()
+        blocked
+            .flat_map(|(to, packets)| packets.into_iter().map(move |packet| (to, packet)))
+            .collect()
     }
 
     /// Opens a connection and returns the accepting endpoint.

@@ -307,9 +307,10 @@ const KINDS_WITHOUT_HOLDS: usize = 37;
 impl Plan {
     /// Derives a plan from a seed.
     pub fn of(seed: u64) -> Plan {
-        let mut plan = match Rng::new(seed ^ 0x4e1d).one_in(8) {
-            true => Plan::held_clients(seed),
-            false => Plan::without_holds(seed).with_holds(seed).with_edits_in_orders(seed),
+        let mut plan = if Rng::new(seed ^ 0x4e1d).one_in(8) {
+            Plan::held_clients(seed)
+        } else {
+            Plan::without_holds(seed).with_holds(seed).with_edits_in_orders(seed)
         };
         if Rng::new(seed ^ 0xf17e).one_in(4) {
             plan.faults.push(Fault::Firewall);
@@ -377,7 +378,8 @@ impl Plan {
 
     /// Returns a plan with holds disabled. Half of the seeds include operator actions.
     pub fn without_holds(seed: u64) -> Plan {
-        let (mut plan, mut rng) = (Plan::without_operator(seed), Rng::new(seed ^ 0x0be7));
+        let mut plan = Plan::without_operator(seed);
+        let mut rng = Rng::new(seed ^ 0x0be7);
         let (story, kinds) = match rng.below(16) {
             0..=2 => (Story::Changes, &Fault::OF_OPERATORS[..3]),
             3..=6 => (Story::Forks, &Fault::OF_OPERATORS[..7]),
@@ -387,15 +389,21 @@ impl Plan {
             12 | 13 => return Plan { in_slices: true, ..plan },
             _ => return plan,
         };
-        (plan.story, plan.wipes, plan.groups, plan.certified) = (story, true, false, false);
+
+        plan.story = story;
+        plan.wipes = true;
+        plan.groups = false;
+        plan.certified = false;
         plan.voters = plan.voters.clamp(if story == Story::FalseTree { 3 } else { 1 }, 5);
-        (plan.observers, plan.fault_every_ms) =
-            (plan.observers.min(1), plan.fault_every_ms.max(600));
+        plan.observers = plan.observers.min(1);
+        plan.fault_every_ms = plan.fault_every_ms.max(600);
         plan.spares = rng.below(4).min(6 - plan.voters - plan.observers);
         if plan.is_witnessed() {
             plan.reconfigs = rng.one_in(2);
             plan.faults.retain(|fault| !matches!(fault, Fault::Reconfig | Fault::Wipe));
-            (plan.mirrors, plan.read_only, plan.think_ms) = (false, false, plan.think_ms.max(150));
+            plan.mirrors = false;
+            plan.read_only = false;
+            plan.think_ms = plan.think_ms.max(150);
         }
         // Most operator actions need a healthy ensemble, so thin out the other faults and heal
         // partitions more often.
@@ -422,15 +430,19 @@ impl Plan {
         let (first, later) = Fault::ALL[..MACHINE_KINDS].split_at(FIRST_KINDS);
         let mut faults = first.to_vec();
         faults.retain(|_| rng.below(4) < keep);
-        let mut apart = Rng::new(seed ^ 0xd15c);
-        let (troubled, patient) = (apart.one_in(2), apart.one_in(3));
-        faults.extend(later.iter().filter(|_| troubled && apart.one_in(2)));
-        let certified = apart.one_in(3);
+
+        let mut later_rng = Rng::new(seed ^ 0xd15c);
+        let has_later_faults = later_rng.one_in(2);
+        let patient = later_rng.one_in(3);
+        faults.extend(later.iter().filter(|_| has_later_faults && later_rng.one_in(2)));
+        let certified = later_rng.one_in(3);
+
         let observers = if voters < 6 { *rng.pick(&[0, 0, 0, 1, 2]) } else { 0 };
         let groups = voters >= 5 && rng.one_in(4);
         // Hierarchical quorums do not support incremental reconfigs.
         let reconfigs = !groups && faults.contains(&Fault::Reconfig);
         let clients = 1 + rng.below(5);
+
         Plan {
             restless: false,
             in_slices: false,

@@ -17,7 +17,9 @@ pub(super) fn at_start(config: &mut Config, now: &mut Now) {
     if bugs::on(Bug::SessionReused) {
         now.wall_ms = 1;
     }
-    if let Some(ensemble) = config.ensemble.as_mut().filter(|_| bugs::on(Bug::EmptyDiskVotes)) {
+    if bugs::on(Bug::EmptyDiskVotes)
+        && let Some(ensemble) = &mut config.ensemble
+    {
         ensemble.empty_disk = EmptyDisk::Votes;
     }
 }
@@ -26,10 +28,16 @@ pub(super) fn at_start(config: &mut Config, now: &mut Now) {
 pub(super) fn in_request(frame: &mut [u8]) {
     let op = frame.get(4..).and_then(|rest| rest.first_chunk()).map(|op| i32::from_be_bytes(*op));
     let sets_watches = matches!(op.map(Op), Some(Op::SET_WATCHES | Op::SET_WATCHES2));
-    let seen = match sets_watches {
-        true if bugs::on(Bug::Zk1412) => 0,
-        true if bugs::on(Bug::WatchLost) => i64::MAX,
-        _ => return,
+    if !sets_watches {
+        return;
+    }
+
+    let seen = if bugs::on(Bug::Zk1412) {
+        0
+    } else if bugs::on(Bug::WatchLost) {
+        i64::MAX
+    } else {
+        return;
     };
     frame[8..16].copy_from_slice(&seen.to_be_bytes());
 }
@@ -39,7 +47,8 @@ pub(super) fn in_replies(frames: &[u8]) -> Vec<u8> {
     if !bugs::on(Bug::EventAfterReply) {
         return frames.to_vec();
     }
-    let (mut list, mut rest) = (Vec::new(), frames);
+    let mut list = Vec::new();
+    let mut rest = frames;
     while let frame::Cut::Frame { length } = frame::cut(rest, usize::MAX) {
         list.extend(rest.split_off(..4 + length));
     }

@@ -32,28 +32,28 @@ impl Doom {
             Body::Create(txn) => {
                 let ttl_ms = (txn.op == Op::CREATE_TTL).then_some(txn.ttl_ms);
                 if ttl_ms.is_some() || txn.op == Op::CREATE_CONTAINER {
-                    let doomed = Doomed { ttl_ms, changed_ms: time_ms };
-                    self.nodes.insert(txn.path.clone().into_owned(), doomed);
+                    let node = Doomed { ttl_ms, changed_ms: time_ms };
+                    self.nodes.insert(txn.path.clone().into_owned(), node);
                 }
             }
             Body::SetData(path, ..) => {
-                if let Some(doomed) = self.nodes.get_mut(path.as_ref()) {
-                    doomed.changed_ms = time_ms;
+                if let Some(node) = self.nodes.get_mut(path.as_ref()) {
+                    node.changed_ms = time_ms;
                 }
             }
             Body::Delete(path) => {
-                let doomed = self.nodes.remove(path.as_ref());
+                let node = self.nodes.remove(path.as_ref());
                 if op == Op::DELETE_CONTAINER {
                     self.reaped += 1;
-                    let doomed =
-                        doomed.ok_or(format!("{path} is nothing that may go by itself"))?;
-                    let age_ms = time_ms - doomed.changed_ms;
-                    if doomed.ttl_ms.is_some_and(|ttl_ms| age_ms <= ttl_ms) {
+                    let node = node.ok_or(format!("{path} is nothing that may go by itself"))?;
+                    let age_ms = time_ms - node.changed_ms;
+                    if node.ttl_ms.is_some_and(|ttl_ms| age_ms <= ttl_ms) {
                         return Err(format!("{path} goes at the age of {age_ms} ms"));
                     }
-                    let below = format!("{path}/");
-                    let child = self.nodes.range(below.clone()..).next();
-                    if let Some((child, _)) = child.filter(|(child, _)| child.starts_with(&below)) {
+                    let prefix = format!("{path}/");
+                    let child = self.nodes.range(prefix.clone()..).next();
+                    if let Some((child, _)) = child.filter(|(child, _)| child.starts_with(&prefix))
+                    {
                         return Err(format!("{path} goes before {child}"));
                     }
                 }
@@ -73,13 +73,13 @@ impl Doom {
 impl World {
     /// Checks that the ensemble deleted only znodes that it may delete, and not too early.
     pub(super) fn what_goes_by_itself(&mut self) -> Held {
-        let mut doom = Doom::default();
+        let mut checker = Doom::default();
         for zxid in &self.monitor.chain {
             let txn = Txn::decode(&self.monitor.proposed[zxid].txn).expect("it was served");
-            let taken = doom.take(txn.header.op, &txn.body, txn.header.time_ms);
-            taken.map_err(|text| broken("i26_client_promises", format!("{text}, at {zxid}")))?;
+            let result = checker.take(txn.header.op, &txn.body, txn.header.time_ms);
+            result.map_err(|text| broken("i26_client_promises", format!("{text}, at {zxid}")))?;
         }
-        self.counts.count_more("znodes that went by themselves", doom.reaped);
+        self.counts.count_more("znodes that went by themselves", checker.reaped);
         Ok(())
     }
 }

@@ -30,11 +30,14 @@ pub(super) struct Restart {
 impl World {
     /// Signals a running server to stop within `wait_ms`. It starts again `down_ms` after it exits.
     pub fn begin_restart(&mut self, server: usize, wait_ms: i64, down_ms: i64) {
-        let (now_ms, state) = (self.now_ms, &mut self.servers[server]);
+        let now_ms = self.now_ms;
+        let state = &mut self.servers[server];
         if state.replica.is_none() || state.restart.is_some() || state.paused_until_ms > now_ms {
             return;
         }
-        let (stopped_ms, due_ms) = (now_ms, now_ms + wait_ms);
+
+        let stopped_ms = now_ms;
+        let due_ms = now_ms + wait_ms;
         state.restart = Some(Restart {
             stopped_ms,
             due_ms,
@@ -65,25 +68,33 @@ impl World {
         if !(replica.is_idle() && replica.is_settled()) && self.now_ms < restart.due_ms {
             return;
         }
+
         self.step(server, Event::HandingOver);
-        let (now, state) = (self.now_of(server), &mut self.servers[server]);
+        let now = self.now_of(server);
+        let state = &mut self.servers[server];
         // The server may have crashed between two effects.
         let Some((mut restart, replica)) = state.restart.take().zip(state.replica.as_ref()) else {
             return;
         };
+
         let head = replica.hand_over(restart.stopped_ms).ok();
         let mut conns = BTreeMap::new();
-        for conn in state.conns.keys().filter(|_| head.is_some()) {
-            let mut bytes = Vec::new();
-            if replica.hand_over_conn(now, ConnId(*conn), &mut bytes).is_ok() {
-                conns.insert(*conn, bytes);
+        if head.is_some() {
+            for conn in state.conns.keys() {
+                let mut bytes = Vec::new();
+                if replica.hand_over_conn(now, ConnId(*conn), &mut bytes).is_ok() {
+                    conns.insert(*conn, bytes);
+                }
             }
         }
+
         let kept = conns.keys().filter_map(|conn| state.conns.remove_entry(conn)).collect();
         self.crash(server, Loss::Process);
-        (restart.head, restart.conns) = (head, conns);
+        restart.head = head;
+        restart.conns = conns;
         let state = &mut self.servers[server];
-        (state.conns, state.restart_at_ms) = (kept, Some(self.now_ms + restart.down_ms));
+        state.conns = kept;
+        state.restart_at_ms = Some(self.now_ms + restart.down_ms);
         state.restart = Some(restart);
     }
 
@@ -98,7 +109,9 @@ impl World {
         self.step(server, Event::Adopted { head: &head, conns: &conns });
         let Some(replica) = &self.servers[server].replica else { return };
         let adopted = conns.iter().filter(|(conn, _)| replica.conn_status(*conn).is_some());
-        adopted.for_each(|_| self.counts.count(HOLD_EVENTS[2]));
+        for _ in adopted {
+            self.counts.count(HOLD_EVENTS[2]);
+        }
         for (to, packet) in unread {
             self.deliver(to, packet);
         }

@@ -26,6 +26,7 @@ impl World {
         if self.plan.story == Story::Forks && self.rng.one_in(3) {
             self.begin_standalone();
         }
+
         let end_ms = self.now_ms + self.plan.faults_ms;
         self.faults_end_ms = end_ms;
         self.draw_fault();
@@ -42,7 +43,9 @@ impl World {
         // Let disk hangs and graceful restarts run to completion.
         let hangs = |server: &super::Server| server.disk_hangs_until_ms > 0;
         self.pass_until(HANG_MS_MAX, |world| !world.servers.iter().any(hangs));
-        self.pass_until(HANG_MS_MAX, |world| world.servers.iter().all(|it| it.restart.is_none()));
+        self.pass_until(HANG_MS_MAX, |world| {
+            world.servers.iter().all(|server| server.restart.is_none())
+        });
         self.finish()
     }
 
@@ -56,24 +59,27 @@ impl World {
         if self.plan.story == Story::FalseTree && !self.await_repair() {
             return Summary::default();
         }
-        let together = self.i27_everything_comes_together();
-        self.hold(together);
+
+        let result = self.i27_everything_comes_together();
+        self.hold(result);
         if self.plan.story != Story::None {
             self.i35_a_list_comes_into_force();
         }
+
         self.quiesce();
-        let waits = self.i24_nothing_waits();
-        self.hold(waits);
-        let equal = self.compare();
-        self.hold(equal);
+        let result = self.i24_nothing_waits();
+        self.hold(result);
+        let result = self.compare();
+        self.hold(result);
         if self.plan.is_witnessed() {
             return Summary::default();
         }
+
         self.hold(self.i39_answered_sessions_live());
-        let gone = self.what_goes_by_itself();
-        self.hold(gone);
-        let told = self.i26_client_promises();
-        self.hold(told)
+        let result = self.what_goes_by_itself();
+        self.hold(result);
+        let result = self.i26_client_promises();
+        self.hold(result)
     }
 
     /// Invariant 24: no connected learner is still waiting for its leader to answer a request.
@@ -112,7 +118,8 @@ impl World {
         // Partitioned connections have lost data and are unusable.
         let cut = std::mem::take(&mut self.net.cut);
         let broken = self.net.links.iter().filter(|(end, other)| {
-            let (a, b) = (end.server, other.server);
+            let a = end.server;
+            let b = other.server;
             let deaf = self.net.deaf.contains(end) || self.net.deaf.contains(other);
             deaf || cut.contains(&(a, b)) || cut.contains(&(b, a))
         });
@@ -138,15 +145,19 @@ impl World {
         for client in &mut self.clients {
             client.next_ms = client.next_ms.min(self.now_ms + 2_000);
         }
-        let together = self.pass_until(RECOVERY_MS, |world| {
+        let has_recovered = self.pass_until(RECOVERY_MS, |world| {
             let served = world.all_serve_one_epoch();
-            let mut moved = world.clients.iter().zip(&before);
+            let mut clients = world.clients.iter().zip(&before);
             // A client that only watches sends no requests.
-            served && moved.all(|(c, before)| c.mirror.is_some() || c.answered > before + ANSWERS)
+            served
+                && clients.all(|(client, before)| {
+                    client.mirror.is_some() || client.answered > before + ANSWERS
+                })
         });
-        if together {
+        if has_recovered {
             return Ok(());
         }
+
         let serving: Vec<bool> = self.servers.iter().map(|server| server.serving).collect();
         let answered: Vec<u64> = self.clients.iter().map(|client| client.answered).collect();
         let text = format!("serving {serving:?}, answered {answered:?} of {before:?}");
@@ -161,6 +172,7 @@ impl World {
             self.whole_since_ms = None;
             return Ok(());
         }
+
         let whole_ms = *self.whole_since_ms.get_or_insert(self.now_ms);
         for client in &self.clients {
             let Some(since_ms) = client.waits_since_ms() else { continue };
@@ -178,23 +190,25 @@ impl World {
         for client in &mut self.clients {
             client.next_ms = i64::MAX;
         }
-        let rests = |world: &World| {
+        let is_idle = |world: &World| {
             let waits = world.clients.iter().any(|client| client.waits() > 0);
             !waits
                 && !world.has_ending_session()
                 && world.ends_are_equal()
                 && world.i24_nothing_waits().is_ok()
         };
-        self.pass_until(10_000, rests);
+        self.pass_until(10_000, is_idle);
         // Let packets in flight arrive, and let any session that expires meanwhile close on all
         // servers.
         self.pass(200);
-        self.pass_until(10_000, rests);
+        self.pass_until(10_000, is_idle);
     }
 
     fn has_ending_session(&self) -> bool {
         let replicas = self.servers.iter().filter_map(|server| server.replica.as_ref());
-        replicas.flat_map(|it| it.sessions()).any(|(_, timeout_ms)| timeout_ms == ENDING_TIMEOUT_MS)
+        replicas
+            .flat_map(|replica| replica.sessions())
+            .any(|(_, timeout_ms)| timeout_ms == ENDING_TIMEOUT_MS)
     }
 
     fn last_zxids(&self) -> Vec<Zxid> {
@@ -225,6 +239,7 @@ impl World {
                 "a session never finishes ending".into(),
             ));
         }
+
         let mut states = self.servers.iter().map(|server| {
             let replica = server.replica.as_ref().expect("all are up");
             (replica.tree().digest(), replica.sessions().collect::<Vec<_>>())

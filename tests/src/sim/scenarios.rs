@@ -189,7 +189,9 @@ fn disk_stall_expires_no_waiting_client() {
             plan.patient = true;
         });
         world.lock_at(server);
-        (0..4).for_each(|disk| world.stall_disk(disk, 4_500));
+        for disk in 0..4 {
+            world.stall_disk(disk, 4_500);
+        }
         world.create(0, "/a", 0);
         world.pass(100);
         world.disconnect(0);
@@ -215,7 +217,9 @@ fn expiring_session_creates_nothing() {
     let leader = world.leader();
     let follower = world.followers()[0];
     world.lock_at(follower);
-    (0..3).for_each(|disk| world.stall_disk(disk, 4_000));
+    for disk in 0..3 {
+        world.stall_disk(disk, 4_000);
+    }
     assert!(world.pass_until(3_500, |world| world.has_logged("session: expired")));
     world.create(0, "/late", EPHEMERAL);
     world.pass(5_000);
@@ -253,7 +257,9 @@ fn unreachable_winner_is_skipped() {
             let leader = world.leader();
             let winner = *world.followers().last().expect("there are followers");
             world.lock_at(leader);
-            ports.iter().for_each(|port| world.firewall(winner, *port));
+            for port in ports {
+                world.firewall(winner, *port);
+            }
             world.stop(leader, Loss::Process);
             world.pass(100);
             assert!(world.pass_until(8_000, |world| world.serves(winner)), "no other leader");
@@ -265,9 +271,15 @@ fn unreachable_winner_is_skipped() {
 
 fn two_unreachable_servers_are_skipped() {
     let mut world = World::scripted(5, 0, 1);
-    (0..5).for_each(|server| world.stop(server, Loss::Process));
-    (3..5).for_each(|server| world.firewall(server, Port::Quorum));
-    (0..5).rev().for_each(|server| world.restart(server));
+    for server in 0..5 {
+        world.stop(server, Loss::Process);
+    }
+    for server in 3..5 {
+        world.firewall(server, Port::Quorum);
+    }
+    for server in (0..5).rev() {
+        world.restart(server);
+    }
     assert!(world.pass_until(20_000, |world| world.serves(4)), "no other leader");
     world.conclude();
 }
@@ -294,14 +306,20 @@ fn newest_server_is_not_skipped() {
 /// An election winner keeps one follower, while the other three servers elect a different leader.
 fn minority_leader_joins_the_real_one() {
     let mut world = World::scripted(5, 0, 1);
-    (0..5).for_each(|server| world.stop(server, Loss::Process));
+    for server in 0..5 {
+        world.stop(server, Loss::Process);
+    }
     world.firewall(4, Port::Quorum);
-    (2..5).for_each(|server| world.restart(server));
+    for server in 2..5 {
+        world.restart(server);
+    }
     world.pass(500);
     world.stop(2, Loss::Process);
     world.end_partitions();
     world.partition(&[3, 4]);
-    (0..3).for_each(|server| world.restart(server));
+    for server in 0..3 {
+        world.restart(server);
+    }
     world.pass(1_000);
     assert!(world.serves(0) && !world.serves(4));
     world.end_partitions();

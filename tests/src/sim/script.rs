@@ -23,7 +23,9 @@ impl World {
     /// Panics if the ensemble does not start serving in time.
     pub fn scripted(voters: usize, observers: usize, clients: usize) -> World {
         World::scripted_with(|plan| {
-            (plan.voters, plan.observers, plan.clients) = (voters, observers, clients)
+            plan.voters = voters;
+            plan.observers = observers;
+            plan.clients = clients;
         })
     }
 
@@ -39,7 +41,9 @@ impl World {
 
     pub(super) fn scripted_from(plan: Plan, seed: u64) -> World {
         let mut world = World::new(plan, seed);
-        world.clients.iter_mut().for_each(|client| client.next_ms = i64::MAX);
+        for client in &mut world.clients {
+            client.next_ms = i64::MAX;
+        }
         world.all_serve();
         world
     }
@@ -49,15 +53,22 @@ impl World {
     /// # Panics
     /// Panics if the wait times out.
     pub fn all_serve(&mut self) {
-        let up = |world: &World| {
+        let all_serving = |world: &World| {
             let down = |server: &super::Server| server.replica.is_none();
             // A partitioned leader may not have noticed yet that it has been replaced.
             let serves = |server: &super::Server| {
                 server.serving && server.disk.epochs().current >= world.monitor.newest_epoch()
             };
-            world.servers.iter().all(|it| serves(it) || down(it) && it.restart_at_ms.is_none())
+            world
+                .servers
+                .iter()
+                .all(|server| serves(server) || down(server) && server.restart_at_ms.is_none())
         };
-        assert!(self.pass_until(PATIENCE_MS, up), "they do not serve: {:?}", self.trace.back());
+        assert!(
+            self.pass_until(PATIENCE_MS, all_serving),
+            "they do not serve: {:?}",
+            self.trace.back()
+        );
     }
 
     /// Waits for a leader in the newest epoch and returns its index.
@@ -65,14 +76,14 @@ impl World {
     /// # Panics
     /// Panics if the wait times out.
     pub fn leader(&mut self) -> usize {
-        let found = |world: &World| {
+        let find_leader = |world: &World| {
             let leads = |server: &super::Server| server.replica.as_ref().and_then(Replica::leads);
             let all = world.servers.iter().enumerate();
             let leader = all.filter_map(|(number, server)| Some((leads(server)?, number))).max();
             leader.filter(|(epoch, _)| *epoch == world.monitor.newest_epoch())
         };
-        assert!(self.pass_until(PATIENCE_MS, |world| found(world).is_some()), "nobody leads");
-        found(self).expect("looked at just now").1
+        assert!(self.pass_until(PATIENCE_MS, |world| find_leader(world).is_some()), "nobody leads");
+        find_leader(self).expect("looked at just now").1
     }
 
     /// Sends a reconfig request without waiting for the reply. `joining` contains `server.N` lines,
@@ -140,7 +151,8 @@ impl World {
     /// Panics if the ensemble does not start, or if the follower could catch up with a DIFF.
     pub fn one_lacks(txns: usize, loss: Loss) -> (World, usize) {
         let mut world = World::scripted_with(|plan| plan.snapshot_txns = 4);
-        let (leader, behind) = (world.leader(), world.followers()[0]);
+        let leader = world.leader();
+        let behind = world.followers()[0];
         world.stop(behind, Loss::Power);
         world.attach(0, leader);
         world.fill(0, "n", txns);
@@ -214,9 +226,8 @@ impl World {
         for (end, other) in self.net.links_of(server, self.servers[server].boots) {
             if self.net.ports[&end] == Port::Quorum {
                 self.net.deaf.extend([end, other]);
-                [end, other]
-                    .into_iter()
-                    .for_each(|to| self.net.put(self.now_ms, to, Packet::Closed));
+                self.net.put(self.now_ms, end, Packet::Closed);
+                self.net.put(self.now_ms, other, Packet::Closed);
             }
         }
     }
@@ -275,10 +286,10 @@ impl World {
 
     /// Waits for all of a client's replies. Returns false on a timeout or a disconnect.
     pub fn answered(&mut self, client: usize) -> bool {
-        let had = self.clients[client].session;
+        let session = self.clients[client].session;
         let done = |world: &World| {
             let client = &world.clients[client];
-            client.waits() == 0 || client.session != had || client.at.is_none()
+            client.waits() == 0 || client.session != session || client.at.is_none()
         };
         self.pass_until(PATIENCE_MS, done) && self.clients[client].at.is_some()
     }

@@ -44,7 +44,9 @@ pub struct Stage {
 /// Encodes a transaction that creates a znode, with an optional digest.
 pub fn create_txn(zxid: Zxid, path: &str, digest: Option<u64>) -> Vec<u8> {
     let mut out = Vec::new();
-    let (session, cxid, time_ms) = (7, zxid.counter() as i32, 1_700_000_000_000);
+    let session = 7;
+    let cxid = zxid.counter() as i32;
+    let time_ms = 1_700_000_000_000;
     TxnHeader { session, cxid, zxid, time_ms, op: Op::CREATE }.encode(&mut out);
     let mut acl = Vec::new();
     Acl::encode_list(&Acl::open(), &mut acl);
@@ -79,6 +81,7 @@ impl Stage {
             serves: false,
             lines: Vec::new(),
         };
+
         for (zxid, txn) in log {
             stage.disk.append(*zxid, Rc::from(&txn[..]));
         }
@@ -131,6 +134,7 @@ impl Stage {
         }
         effects.clear();
         self.effects = effects;
+
         if self.disk.wants_sync() {
             self.disk.sync(0);
         }
@@ -188,8 +192,8 @@ impl Stage {
 
     /// Accepts the server's connection to a peer, if it is dialing one.
     pub fn take_call(&mut self, sid: i64, port: Port) -> Option<PeerId> {
-        let at = self.dialed.iter().position(|call| (call.1, call.2) == (sid, port))?;
-        let (peer, ..) = self.dialed.remove(at)?;
+        let index = self.dialed.iter().position(|call| (call.1, call.2) == (sid, port))?;
+        let (peer, ..) = self.dialed.remove(index)?;
         self.step(Event::PeerConnected { peer });
         Some(peer)
     }
@@ -205,7 +209,9 @@ impl Stage {
             std::mem::take(&mut self.dialed).into_iter().partition(|call| call.1 == sid);
         self.dialed = others;
         let count = refused.len();
-        refused.into_iter().for_each(|(peer, ..)| self.step(Event::PeerClosed { peer }));
+        for (peer, ..) in refused {
+            self.step(Event::PeerClosed { peer });
+        }
         count
     }
 
@@ -236,17 +242,18 @@ impl Stage {
     /// Takes the packets that the server has sent to a peer. Skips pings and stops after a SNAP.
     pub fn heard(&mut self, peer: PeerId) -> Vec<Said> {
         let bytes = self.bytes_to(peer);
-        let (mut rest, mut heard) = (&bytes[..], Vec::new());
-        while let Ok(Some((said, length))) = packet::Packet::cut(rest) {
+        let mut rest = &bytes[..];
+        let mut packets = Vec::new();
+        while let Ok(Some((decoded, length))) = packet::Packet::cut(rest) {
             rest = &rest[length..];
-            if said.kind != kind::PING {
-                heard.push((said.kind, said.zxid, said.data.map(<[u8]>::to_vec)));
+            if decoded.kind != kind::PING {
+                packets.push((decoded.kind, decoded.zxid, decoded.data.map(<[u8]>::to_vec)));
             }
-            if said.kind == kind::SNAP {
+            if decoded.kind == kind::SNAP {
                 break;
             }
         }
-        heard
+        packets
     }
 
     /// Takes the packets that the server has sent to a peer, and returns only their types and
@@ -288,9 +295,9 @@ impl Stage {
 
     /// Sends a peer's vote, truncated to the first `bytes` bytes of the notification.
     pub fn vote(&mut self, peer: PeerId, state: State, vote: Vote, bytes: usize) {
-        let whole = self.notification(state, vote);
+        let encoded = self.notification(state, vote);
         let mut frame = Vec::new();
-        frame.put_buffer(Some(&whole[..bytes.min(whole.len())]));
+        frame.put_buffer(Some(&encoded[..bytes.min(encoded.len())]));
         self.send(peer, &frame);
     }
 
@@ -306,6 +313,7 @@ impl Stage {
             let link = self.vote_link(sid);
             self.vote(link, state, vote, usize::MAX);
         }
+
         self.pass(300);
         let leader = self.take_call(3, Port::Quorum).expect("it follows");
         assert_eq!(self.heard(leader)[0].0, kind::FOLLOWERINFO);
@@ -330,7 +338,9 @@ impl Stage {
         // A former leader's zxid is at least the beginning of its epoch.
         let zxid = self.disk.durable_last().max(Zxid::new(epoch as i32, 0));
         let vote = Vote { leader: self.me, zxid, round, epoch };
-        links.iter().for_each(|link| self.vote(*link, State::Looking, vote, usize::MAX));
+        for link in links {
+            self.vote(*link, State::Looking, vote, usize::MAX);
+        }
         self.pass(300);
     }
 
@@ -343,9 +353,9 @@ impl Stage {
         let peer = self.connect(Port::Quorum);
         let accepted = Zxid::new(epochs.accepted as i32, 0);
         self.say(peer, kind::FOLLOWERINFO, accepted, Some(info));
-        let asked = self.kinds(peer);
+        let replies = self.kinds(peer);
         assert_eq!(
-            asked.first().map(|(kind, _)| *kind),
+            replies.first().map(|(kind, _)| *kind),
             Some(kind::LEADERINFO),
             "{:?}",
             self.lines

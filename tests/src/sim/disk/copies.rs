@@ -9,8 +9,9 @@ use super::{Disk, Saved};
 impl Disk {
     /// Returns a copy of all durable data.
     pub fn image(&self) -> Disk {
-        let (log, snapshots, stored) =
-            (self.durable_log().to_vec(), self.snapshots.clone(), self.stored.clone());
+        let log = self.durable_log().to_vec();
+        let snapshots = self.snapshots.clone();
+        let stored = self.stored.clone();
         let Disk { durable, epochs, begins_later, .. } = *self;
         Disk { stored, log, durable, epochs, snapshots, begins_later, ..Disk::new(self.salt) }
     }
@@ -30,10 +31,12 @@ impl Disk {
     /// # Panics
     /// Panics if the disk cannot be loaded.
     pub fn recovered(&self, config: &Config, epoch: i64) -> Disk {
-        let (mut tree, zxid) =
-            (self.load(config).expect("it is not damaged").tree, first_zxid(epoch));
+        let mut tree = self.load(config).expect("it is not damaged").tree;
+        let zxid = first_zxid(epoch);
         tree.applied(zxid);
-        let (mut pieces, mut is_last) = (Vec::new(), false);
+
+        let mut pieces = Vec::new();
+        let mut is_last = false;
         tree.snapshot_begin(std::iter::empty(), |piece| pieces.push(piece.to_vec()));
         while !is_last {
             let mut piece = Vec::new();
@@ -43,8 +46,9 @@ impl Disk {
         let mut end = Vec::new();
         tree.snapshot_end(&mut end);
         pieces.push(end);
-        let (snapshots, epochs) =
-            (vec![Saved { zxid, pieces, log_from: 0 }], Epochs { accepted: epoch, current: epoch });
+
+        let snapshots = vec![Saved { zxid, pieces, log_from: 0 }];
+        let epochs = Epochs { accepted: epoch, current: epoch };
         let mut disk = Disk { snapshots, epochs, begins_later: true, ..Disk::new(self.salt) };
         disk.stored.on_recovered(epoch, self.salt ^ (epoch as u64) << 20);
         disk
@@ -52,8 +56,10 @@ impl Disk {
 
     /// Deletes the log and keeps the newest snapshot.
     pub fn lose_log(&mut self) {
-        (self.log, self.durable) = (Vec::new(), 0);
-        self.snapshots = Vec::from_iter(self.snapshots.pop().map(|it| Saved { log_from: 0, ..it }));
+        self.log = Vec::new();
+        self.durable = 0;
+        self.snapshots =
+            Vec::from_iter(self.snapshots.pop().map(|saved| Saved { log_from: 0, ..saved }));
         self.begins_later = !self.snapshots.is_empty();
     }
 }

@@ -51,11 +51,11 @@ impl Disk {
         let part = Part { path: Path::new("log"), header, source: &bytes };
         let mut count = 0;
         // The segment is the tail of a longer log, so the scan needs the preceding zxid.
-        let base = from.checked_sub(1).map(|at| self.log[at].zxid);
+        let base = from.checked_sub(1).map(|index| self.log[index].zxid);
         let outcome = scan_through(&[part], base, cut, &mut |_, _, zxid, txn| {
-            let wanted = self.log.get(from + count);
+            let expected = self.log.get(from + count);
             count += 1;
-            match wanted {
+            match expected {
                 Some(logged) if logged.zxid == zxid && *logged.txn == *txn => Ok(()),
                 _ => Err(format!("{zxid} was never written there")),
             }
@@ -67,6 +67,7 @@ impl Disk {
         if self.log.len() == self.durable {
             return Ok(());
         }
+
         let from = self.durable.saturating_sub(3);
         let (mut bytes, starts) = self.segment(from);
         let synced = starts[self.durable - from];
@@ -87,34 +88,39 @@ impl Disk {
         if mode == 1 {
             bytes[cut..].fill(0);
         }
+
         let durable = self.durable - from;
-        let found =
+        let recovered =
             self.scan(from, bytes, None).map_err(|error| format!("a start is refused: {error}"))?;
-        if found < durable {
-            return Err(format!("{found} of {durable} durable records are found"));
+        if recovered < durable {
+            return Err(format!("{recovered} of {durable} durable records are found"));
         }
-        self.log.truncate(from + found);
+        self.log.truncate(from + recovered);
         Ok(())
     }
 
     /// Flips a bit of a record that a later one marks as durable, and checks how recovery handles
     /// it. The disk itself is not changed.
     pub fn flip(&self, rng: &mut Rng) -> Option<Result<(), String>> {
-        let known = self.log.last()?.watermark;
+        let watermark = self.log.last()?.watermark;
         let from = self.log.len().saturating_sub(12);
-        let below = self.log[from..].iter().filter(|logged| logged.zxid <= known).count();
+        let below = self.log[from..].iter().filter(|logged| logged.zxid <= watermark).count();
         if below == 0 {
             return None;
         }
+
         let (mut bytes, starts) = self.segment(from);
-        let (first, end) = (starts[0], starts[below]);
+        let first = starts[0];
+        let end = starts[below];
         let bit = rng.below((end - first) * 8);
         bytes[first + bit / 8] ^= 1 << (bit % 8);
-        let all = self.log.len() - from;
+        let total = self.log.len() - from;
         Some(match self.scan(from, bytes, None) {
             Err(_) => Ok(()),
-            Ok(found) if found == all => Ok(()),
-            Ok(found) => Err(format!("bit {bit}: {found} of {all} records, and nothing is said")),
+            Ok(recovered) if recovered == total => Ok(()),
+            Ok(recovered) => {
+                Err(format!("bit {bit}: {recovered} of {total} records, and nothing is said"))
+            }
         })
     }
 
@@ -134,6 +140,7 @@ impl Disk {
         if !self.damages_cut || !self.reaches(cut) {
             return None;
         }
+
         let verified = self.flip_at_cut(cut, rng)?;
         self.damages_cut = false;
         if verified == Ok(Damage::Below)
@@ -147,30 +154,34 @@ impl Disk {
     /// Flips a bit on either side of the truncation point and runs the server's log scan. The disk
     /// itself is not changed.
     fn flip_at_cut(&self, cut: Zxid, rng: &mut Rng) -> Option<Result<Damage, String>> {
-        let at = self.log.binary_search_by_key(&cut, |logged| logged.zxid).ok()?;
-        let from = at.saturating_sub(BEFORE_CUT);
-        let stays = at + 1 - from;
+        let cut_index = self.log.binary_search_by_key(&cut, |logged| logged.zxid).ok()?;
+        let from = cut_index.saturating_sub(BEFORE_CUT);
+        let retained = cut_index + 1 - from;
         // Damage can be distinguished from a torn write only if a later record marks the
         // transaction as durable.
-        let known = self.log.last()?.watermark;
-        let told = self.log[from..=at].iter().filter(|logged| logged.zxid <= known).count();
+        let watermark = self.log.last()?.watermark;
+        let durable_count =
+            self.log[from..=cut_index].iter().filter(|logged| logged.zxid <= watermark).count();
+
         let (mut bytes, starts) = self.segment(from);
-        let below = told > 0 && rng.one_in(2);
-        let (first, end) = match below {
-            true => (starts[0], starts[told]),
-            false => (starts[stays], starts[self.log.len() - from]),
+        let below = durable_count > 0 && rng.one_in(2);
+        let (first, end) = if below {
+            (starts[0], starts[durable_count])
+        } else {
+            (starts[retained], starts[self.log.len() - from])
         };
         if first == end {
             return None;
         }
+
         let bit = rng.below((end - first) * 8);
         bytes[first + bit / 8] ^= 1 << (bit % 8);
         Some(match self.scan(from, bytes, Some(cut)) {
             Err(_) if below => Ok(Damage::Below),
-            Ok(found) if found == stays => Ok(Damage::Above),
+            Ok(recovered) if recovered == retained => Ok(Damage::Above),
             other => {
                 let side = if below { "below" } else { "above" };
-                Err(format!("bit {bit} {side} a cut to {cut}: {other:?}, {stays} records stay"))
+                Err(format!("bit {bit} {side} a cut to {cut}: {other:?}, {retained} records stay"))
             }
         })
     }

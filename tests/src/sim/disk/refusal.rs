@@ -85,9 +85,10 @@ impl Disk {
 
     /// Returns `Some` if the operation must fail now. The inner value is the fault's name if this
     /// is its first failure.
-    fn refuses(&mut self, errand: Errand, now_ms: i64) -> Option<Option<&'static str>> {
+    fn refuses(&mut self, operation: Errand, now_ms: i64) -> Option<Option<&'static str>> {
         self.refusals.retain(|refusal| refusal.until_ms.is_none_or(|until_ms| now_ms < until_ms));
-        let refusal = self.refusals.iter_mut().find(|r| r.errands.contains(&errand))?;
+        let refusal =
+            self.refusals.iter_mut().find(|refusal| refusal.errands.contains(&operation))?;
         let first = refusal.until_ms.is_none().then_some(refusal.name);
         refusal.until_ms.get_or_insert(now_ms + refusal.for_ms);
         Some(first)
@@ -97,9 +98,10 @@ impl Disk {
     /// its first failure.
     pub fn refuse_begun(&mut self, now_ms: i64, done_ms: i64) -> Option<&'static str> {
         let (saved, replaces) = self.writing.as_ref()?;
-        let (log_from, replaces) = (saved.log_from, *replaces);
-        let errand = if replaces { Errand::Database } else { Errand::Snapshot };
-        let first = self.refuses(errand, now_ms)?;
+        let log_from = saved.log_from;
+        let replaces = *replaces;
+        let operation = if replaces { Errand::Database } else { Errand::Snapshot };
+        let first = self.refuses(operation, now_ms)?;
         self.writing = None;
         self.push(done_ms, Work::Refuse(log_from, replaces));
         first
@@ -112,18 +114,19 @@ impl Disk {
         now_ms: i64,
         rng: &mut Rng,
     ) -> Option<(Refused, Option<&'static str>)> {
-        let errand = Errand::of(&self.work.front()?.1)?;
-        let first = self.refuses(errand, now_ms)?;
-        let ends = match errand {
+        let operation = Errand::of(&self.work.front()?.1)?;
+        let first = self.refuses(operation, now_ms)?;
+        let is_fatal = match operation {
             Errand::Epochs | Errand::Reload => true,
             // Sometimes the snapshot is written but cannot replace the existing data, which is
             // fatal.
             Errand::Database => rng.one_in(4),
             Errand::Snapshot | Errand::Log => false,
         };
-        if ends {
+        if is_fatal {
             return Some((Refused::Ends, first));
         }
+
         let done = match self.work.pop_front()?.1 {
             Work::Read(peer, after, _) => Done::Read(peer, after, None),
             Work::Publish(_, replaces) => Done::Refused(replaces),

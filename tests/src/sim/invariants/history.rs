@@ -19,11 +19,12 @@ impl Monitor {
     /// Invariant 1: a server's epochs never decrease, and it never enters an epoch that it has not
     /// accepted.
     pub(super) fn i01_epochs_never_decrease(&mut self, server: usize, disk: &Disk) -> Held {
-        let (have, now) = (self.servers[server].epochs, disk.epochs());
-        self.servers[server].epochs = now;
-        let back = now.accepted < have.accepted || now.current < have.current;
-        if back || now.current > now.accepted {
-            let text = format!("{}: {now:?} behind {have:?}", name(server));
+        let previous = self.servers[server].epochs;
+        let epochs = disk.epochs();
+        self.servers[server].epochs = epochs;
+        let decreased = epochs.accepted < previous.accepted || epochs.current < previous.current;
+        if decreased || epochs.current > epochs.accepted {
+            let text = format!("{}: {epochs:?} behind {previous:?}", name(server));
             return Err(broken("i01_epochs_never_decrease", text));
         }
         Ok(())
@@ -44,12 +45,13 @@ impl Monitor {
             }
             return Ok(Shared { txn: known.txn.clone(), fresh: None });
         }
+
         let txn: Rc<[u8]> = txn.into();
         // The first transaction of an epoch follows the last one served in an earlier epoch.
         let pred = match zxid.counter() {
             1 => {
                 let below = self.chain.partition_point(|served| served.epoch() < zxid.epoch());
-                below.checked_sub(1).map_or(Zxid::ZERO, |at| self.chain[at])
+                below.checked_sub(1).map_or(Zxid::ZERO, |index| self.chain[index])
             }
             _ => Zxid(zxid.0 - 1),
         };
@@ -57,6 +59,7 @@ impl Monitor {
             1 => self.servers[server].version,
             _ => self.proposed.get(&pred).map_or(0, |pred| pred.config),
         };
+
         let config = self.config_of(server, zxid, &txn, before)?;
         self.proposed.insert(zxid, Proposed { txn: txn.clone(), at_ms, pred, config, before });
         Ok(Shared { txn, fresh: Some(zxid) })
@@ -77,16 +80,18 @@ impl Monitor {
         if header.op != Op::RECONFIG {
             return Ok(before);
         }
-        let bad = |text: String| broken("i18_configurations_go_forward", text);
-        let in_force = self.servers[server].version;
-        if before > in_force {
-            let text = format!("{}: {zxid} behind {before:#x}, {in_force:#x}", name(server));
-            return Err(bad(text));
+
+        let violation = |text: String| broken("i18_configurations_go_forward", text);
+        let active_version = self.servers[server].version;
+        if before > active_version {
+            let text = format!("{}: {zxid} behind {before:#x}, {active_version:#x}", name(server));
+            return Err(violation(text));
         }
-        let text = std::str::from_utf8(text).map_err(|error| bad(error.to_string()))?;
-        let members = Members::parse(text).map_err(|error| bad(error.to_string()))?;
+
+        let text = std::str::from_utf8(text).map_err(|error| violation(error.to_string()))?;
+        let members = Members::parse(text).map_err(|error| violation(error.to_string()))?;
         if members.version != zxid.0 {
-            return Err(bad(format!("{zxid} makes version {:#x}", members.version)));
+            return Err(violation(format!("{zxid} makes version {:#x}", members.version)));
         }
         self.configs.insert(zxid.0, members);
         Ok(zxid.0)

@@ -69,7 +69,8 @@ impl Known {
     /// call.
     fn look_at(&mut self, disk: &Disk) {
         if self.rewrites != disk.rewrites() {
-            (self.rewrites, self.acked) = (disk.rewrites(), Zxid::ZERO);
+            self.rewrites = disk.rewrites();
+            self.acked = Zxid::ZERO;
         }
     }
 }
@@ -167,7 +168,9 @@ impl Monitor {
             return Ok(());
         }
         let known = &mut self.servers[server];
-        (known.served, known.leader, known.refused) = (None, None, None);
+        known.served = None;
+        known.leader = None;
+        known.refused = None;
         // A more recently received snapshot may be durable but unreported, and its zxid can be
         // lower.
         if known.rewrites != disk.rewrites() {
@@ -209,6 +212,7 @@ impl Monitor {
         if self.is_off {
             return Ok(txn.into());
         }
+
         self.i06_the_log_ascends(server, zxid, disk)?;
         let shared = self.i03_one_content(server, zxid, txn, now_ms)?;
         if let Some(fresh) = shared.fresh {
@@ -298,12 +302,13 @@ impl Monitor {
             self.servers[server].served = None;
             return Ok(false);
         }
-        let at = replica.tree().last_zxid();
-        let before = self.servers[server].served.replace(at);
-        if before == Some(at) {
+
+        let zxid = replica.tree().last_zxid();
+        let before = self.servers[server].served.replace(zxid);
+        if before == Some(zxid) {
             return Ok(false);
         }
-        self.i10_primary_order(server, before, at)?;
+        self.i10_primary_order(server, before, zxid)?;
         let grew = self.i09_total_order(server, replica)?;
         self.i07_equal_trees(server, replica)?;
         self.i11_primary_integrity(server, replica, before.is_none())?;
@@ -355,11 +360,11 @@ impl Monitor {
         for sid in members.voters() {
             assert!(members.ensemble().weights.get(&sid).is_none_or(|weight| *weight == 1));
             let group = members.ensemble().groups.get(&sid).copied().unwrap_or(0);
-            let (have, all) = groups.entry(group).or_default();
-            *all += 1;
-            *have += usize::from(sids.contains(&sid));
+            let (present, total) = groups.entry(group).or_default();
+            *total += 1;
+            *present += usize::from(sids.contains(&sid));
         }
-        let won = groups.values().filter(|(have, all)| *have * 2 > *all).count();
+        let won = groups.values().filter(|(present, total)| *present * 2 > *total).count();
         won * 2 > groups.len()
     }
 }

@@ -11,23 +11,31 @@ use super::{Broken, Held, Monitor, broken, name};
 use crate::sim::disk::{Disk, Logged};
 
 /// Collects the paths of the znodes that a transaction changes, including affected parents.
-fn touched(body: &Body<'_>, paths: &mut Vec<String>) {
-    let mut both = |path: &str| {
+fn collect_changed_paths(body: &Body<'_>, paths: &mut Vec<String>) {
+    let mut add_with_parent = |path: &str| {
         let parent = &path[..path.rfind('/').unwrap_or(0)];
         paths.extend([path.to_owned(), parent.to_owned()]);
     };
     match body {
-        Body::Create(txn) => both(&txn.path),
-        Body::Delete(path) => both(path),
+        Body::Create(txn) => add_with_parent(&txn.path),
+        Body::Delete(path) => add_with_parent(path),
         Body::SetData(path, ..) | Body::SetAcl(path, ..) => paths.push(path.to_string()),
-        Body::CloseSession(list) => list.iter().flatten().for_each(|path| both(path)),
-        Body::Multi(list) => list.iter().for_each(|(_, body)| touched(body, paths)),
+        Body::CloseSession(list) => {
+            for path in list.iter().flatten() {
+                add_with_parent(path);
+            }
+        }
+        Body::Multi(list) => {
+            for (_, body) in list {
+                collect_changed_paths(body, paths);
+            }
+        }
         Body::CreateSession(_) | Body::Error(_) | Body::Check(_) => {}
     }
 }
 
 /// Returns whether a version or zxid of the same znode has decreased.
-fn goes_back(old: &StatPersisted, new: &StatPersisted) -> bool {
+fn has_regressed(old: &StatPersisted, new: &StatPersisted) -> bool {
     let same = old.czxid == new.czxid;
     let versions = new.version < old.version || new.aversion < old.aversion;
     same && (versions
@@ -37,7 +45,7 @@ fn goes_back(old: &StatPersisted, new: &StatPersisted) -> bool {
 }
 
 /// Returns whether a stat is inconsistent or refers to a zxid after `last`.
-fn is_odd(stat: &StatPersisted, last: i64) -> bool {
+fn is_inconsistent(stat: &StatPersisted, last: i64) -> bool {
     let newest = stat.czxid.max(stat.mzxid).max(stat.pzxid);
     let fits = stat.mzxid >= stat.czxid && stat.pzxid >= stat.czxid && newest <= last;
     !fits || stat.version < 0 || stat.cversion < 0
@@ -61,12 +69,13 @@ impl Replay<'_> {
         if path.starts_with("/zookeeper") {
             return;
         }
-        let old = self.stats.get(&path).filter(|old| goes_back(old, &stat));
-        if let Some(text) = old.map(|old| format!("at {last:#x}: {path}: {stat:?} behind {old:?}"))
+        if let Some(old) = self.stats.get(&path)
+            && has_regressed(old, &stat)
         {
+            let text = format!("at {last:#x}: {path} regressed from {old:?} to {stat:?}");
             self.add("i22_versions_never_decrease", text);
         }
-        if is_odd(&stat, last) {
+        if is_inconsistent(&stat, last) {
             self.add("i22_versions_never_decrease", format!("at {last:#x}: {path}: {stat:?}"));
         }
         self.stats.insert(path, stat);
@@ -76,16 +85,18 @@ impl Replay<'_> {
         let last = tree.last_zxid();
         match logged {
             None => {
-                let mut all = Vec::new();
+                let mut stats = Vec::new();
                 tree.walk(|path, number| {
-                    all.push((path.to_owned(), tree.node(number).persisted()))
+                    stats.push((path.to_owned(), tree.node(number).persisted()))
                 });
-                all.into_iter().for_each(|(path, stat)| self.stat(path, stat, last.0));
+                for (path, stat) in stats {
+                    self.stat(path, stat, last.0);
+                }
             }
             Some(logged) => {
                 let mut paths = Vec::new();
                 let txn = Txn::decode(&logged.txn).expect("what was loaded decodes");
-                touched(&txn.body, &mut paths);
+                collect_changed_paths(&txn.body, &mut paths);
                 for path in paths {
                     let stat = tree.find(&path).map(|number| tree.node(number).persisted());
                     if let Some(stat) = stat {
@@ -111,8 +122,7 @@ impl Monitor {
         disk: &Disk,
         config: &Config,
     ) -> Held {
-        let (stats, wrong) = (BTreeMap::new(), None);
-        let mut replay = Replay { monitor: self, server, stats, wrong };
+        let mut replay = Replay { monitor: self, server, stats: BTreeMap::new(), wrong: None };
         let loaded = disk.load_watched(config, &mut |tree, logged| replay.show(tree, logged));
         match replay.wrong {
             Some(broken) => Err(broken),

@@ -22,7 +22,8 @@ impl Monitor {
 
     /// Invariant 7: trees that are served at the same zxid are equal.
     pub(super) fn i07_equal_trees(&mut self, server: usize, replica: &Replica) -> Held {
-        let (zxid, digest) = (replica.tree().last_zxid(), replica.tree().digest());
+        let zxid = replica.tree().last_zxid();
+        let digest = replica.tree().digest();
         let known = *self.digests.entry(zxid).or_insert(digest);
         if known != digest {
             let text = format!("{}: another tree at {zxid}", name(server));
@@ -34,7 +35,7 @@ impl Monitor {
     /// Invariant 9: all servers serve the same transactions in the same order. Returns true if any
     /// are served for the first time.
     pub(super) fn i09_total_order(&mut self, server: usize, replica: &Replica) -> Held<bool> {
-        let bad =
+        let violation =
             |text: String| Err(broken("i09_total_order", format!("{}: {text}", name(server))));
         let last = self.chain.last().copied().unwrap_or(Zxid::ZERO);
         let applied = replica.applied_txn();
@@ -45,22 +46,25 @@ impl Monitor {
         if applied <= last {
             return match self.chain.binary_search(&applied) {
                 Ok(_) => Ok(false),
-                Err(_) => bad(format!("{applied} is served, and is none of what is, up to {last}")),
+                Err(_) => {
+                    violation(format!("{applied} is served, and is none of what is, up to {last}"))
+                }
             };
         }
         // New transactions may have arrived in a snapshot, so look them up among the proposals.
         let mut fresh = Vec::new();
-        let mut at = applied;
-        while at > last {
-            let Some(known) = self.proposed.get(&at) else {
-                return bad(format!("{at} is served and was never proposed"));
+        let mut current = applied;
+        while current > last {
+            let Some(known) = self.proposed.get(&current) else {
+                return violation(format!("{current} is served and was never proposed"));
             };
-            fresh.push(at);
-            at = known.pred;
+            fresh.push(current);
+            current = known.pred;
         }
-        if at != last {
-            return bad(format!("{applied} is served behind {at}, not behind {last}"));
+        if current != last {
+            return violation(format!("{applied} is served behind {current}, not behind {last}"));
         }
+
         for zxid in fresh.into_iter().rev() {
             self.chain.push(zxid);
             let txn = Txn::decode(&self.proposed[&zxid].txn);
@@ -73,10 +77,15 @@ impl Monitor {
     }
 
     /// Invariant 10: the zxid that a server serves never decreases.
-    pub(super) fn i10_primary_order(&self, server: usize, before: Option<Zxid>, at: Zxid) -> Held {
+    pub(super) fn i10_primary_order(
+        &self,
+        server: usize,
+        before: Option<Zxid>,
+        current: Zxid,
+    ) -> Held {
         match before {
-            Some(before) if at < before => {
-                let text = format!("{}: from {before} back to {at}", name(server));
+            Some(before) if current < before => {
+                let text = format!("{}: from {before} back to {current}", name(server));
                 Err(broken("i10_primary_order", text))
             }
             _ => Ok(()),
@@ -87,11 +96,12 @@ impl Monitor {
     fn i10_no_holes(&self) -> Held {
         let fresh = self.chain.len().saturating_sub(64);
         for pair in self.chain[fresh..].windows(2) {
-            let next = match pair[1].epoch() == pair[0].epoch() {
-                true => pair[1].counter() == pair[0].counter() + 1,
-                false => pair[1] > pair[0] && pair[1].counter() == 1,
+            let is_next = if pair[1].epoch() == pair[0].epoch() {
+                pair[1].counter() == pair[0].counter() + 1
+            } else {
+                pair[1] > pair[0] && pair[1].counter() == 1
             };
-            if !next {
+            if !is_next {
                 let text = format!("{} is served behind {}", pair[1], pair[0]);
                 return Err(broken("i10_primary_order", text));
             }
@@ -105,15 +115,18 @@ impl Monitor {
         &self,
         server: usize,
         replica: &Replica,
-        begins: bool,
+        starts_serving: bool,
     ) -> Held {
-        let Some(epoch) = replica.leads().filter(|_| begins) else { return Ok(()) };
+        if !starts_serving {
+            return Ok(());
+        }
+        let Some(epoch) = replica.leads() else { return Ok(()) };
         let below = self.chain.partition_point(|zxid| zxid.epoch() < epoch);
-        let last = below.checked_sub(1).map_or(Zxid::ZERO, |at| self.chain[at]);
-        let have = replica.tree().last_zxid();
-        if have < last || replica.applied_txn() < last {
+        let last = below.checked_sub(1).map_or(Zxid::ZERO, |index| self.chain[index]);
+        let tree_zxid = replica.tree().last_zxid();
+        if tree_zxid < last || replica.applied_txn() < last {
             let text =
-                format!("{}: leads {epoch} with {have}, and {last} was served", name(server));
+                format!("{}: leads {epoch} with {tree_zxid}, and {last} was served", name(server));
             return Err(broken("i11_primary_integrity", text));
         }
         Ok(())
@@ -122,14 +135,14 @@ impl Monitor {
     /// Invariant 12: every transaction ever served is durable on a quorum, at every later time.
     pub(super) fn i12_durability<'d>(&self, disks: impl Iterator<Item = &'d Disk>) -> Held {
         let Some(last) = self.chain.last().copied() else { return Ok(()) };
-        let have = disks
+        let durable_on = disks
             .enumerate()
             .filter(|(server, disk)| disk.has(last) || self.servers[*server].excused >= last);
-        let have: Vec<usize> = have.map(|(server, _)| server).collect();
+        let durable_on: Vec<usize> = durable_on.map(|(server, _)| server).collect();
         // A server that is no longer a member may lose its data.
-        if !self.is_quorum(self.in_force, have.iter().copied()) {
-            let have: Vec<String> = have.into_iter().map(name).collect();
-            let text = format!("{last} is served, and is durable on {have:?} only");
+        if !self.is_quorum(self.in_force, durable_on.iter().copied()) {
+            let durable_on: Vec<String> = durable_on.into_iter().map(name).collect();
+            let text = format!("{last} is served, and is durable on {durable_on:?} only");
             return Err(broken("i12_durability", text));
         }
         Ok(())
@@ -157,26 +170,30 @@ impl Monitor {
     /// Invariant 23: the transactions that a leader keeps for lagging learners are the tail of the
     /// served transactions, without gaps.
     pub(super) fn i23_committed_log_is_the_tail(&self, server: usize, replica: &Replica) -> Held {
-        let bad = |text: String| {
+        let violation = |text: String| {
             Err(broken("i23_committed_log_is_the_tail", format!("{}: {text}", name(server))))
         };
-        let mut kept = replica.committed_log().rev();
-        let Some(newest) = kept.next() else { return Ok(()) };
-        let at = replica.tree().last_zxid();
-        if newest != at && at.counter() != 0 {
-            return bad(format!(
-                "the log of what is committed ends at {newest}, the tree is at {at}"
+        let mut cached = replica.committed_log().rev();
+        let Some(newest) = cached.next() else { return Ok(()) };
+        let tree_zxid = replica.tree().last_zxid();
+        if newest != tree_zxid && tree_zxid.counter() != 0 {
+            return violation(format!(
+                "the log of what is committed ends at {newest}, the tree is at {tree_zxid}"
             ));
         }
-        let Ok(mut place) = self.chain.binary_search(&newest) else {
-            return bad(format!("{newest} is kept and was never served"));
+
+        let Ok(mut index) = self.chain.binary_search(&newest) else {
+            return violation(format!("{newest} is kept and was never served"));
         };
         // Older transactions were checked when they were new.
-        for zxid in kept.take(8) {
-            if place == 0 || self.chain[place - 1] != zxid {
-                return bad(format!("{zxid} is kept where {:?} is due", self.chain.get(place)));
+        for zxid in cached.take(8) {
+            if index == 0 || self.chain[index - 1] != zxid {
+                return violation(format!(
+                    "{zxid} is kept where {:?} is due",
+                    self.chain.get(index)
+                ));
             }
-            place -= 1;
+            index -= 1;
         }
         Ok(())
     }
@@ -184,15 +201,15 @@ impl Monitor {
     /// Invariant 25: an ephemeral znode has a session, and is deleted with it.
     pub(super) fn i25_sessions_own_ephemerals(&self, server: usize, replica: &Replica) -> Held {
         let tree = replica.tree();
-        let at = tree.last_zxid();
+        let tree_zxid = tree.last_zxid();
         for (session, mut list) in tree.owners() {
             let Some(number) = list.next() else { continue };
-            let ended = self.ended.get(&session).filter(|zxid| **zxid <= at);
+            let ended = self.ended.get(&session).filter(|zxid| **zxid <= tree_zxid);
             let known = replica.knows_session(session);
             if ended.is_some() || !known {
                 let path = tree.path(number);
                 let text = format!(
-                    "{}: {path} at {at} belongs to {session:#x}, ended at {ended:?}, known: {known}",
+                    "{}: {path} at {tree_zxid} belongs to {session:#x}, ended at {ended:?}, known: {known}",
                     name(server)
                 );
                 return Err(broken("i25_sessions_own_ephemerals", text));

@@ -70,9 +70,9 @@ pub(super) struct Wire {
 impl Wire {
     pub fn dialed(&mut self, from: End, to: End) {
         // A learner has only one leader, so its older connections no longer matter.
-        self.talks.retain(|_, talk| talk.learner != from.server);
-        let talk = Talk { learner: from.server, leader: to.server, ..Talk::default() };
-        self.talks.insert(from, talk);
+        self.talks.retain(|_, link| link.learner != from.server);
+        let link = Talk { learner: from.server, leader: to.server, ..Talk::default() };
+        self.talks.insert(from, link);
     }
 
     /// Returns the servers that acknowledged NEWLEADER in an epoch.
@@ -83,86 +83,95 @@ impl Wire {
 
 impl Monitor {
     pub(super) fn on_packets(&mut self, from: End, to: End, bytes: &[u8], disk: &Disk) -> Held {
-        let up = from.peer.0 < PeerId::ACCEPTED;
-        let key = if up { from } else { to };
-        let Some(mut talk) = self.wire.talks.remove(&key) else { return Ok(()) };
-        let mut buffer = std::mem::take(if up { &mut talk.up } else { &mut talk.down });
+        let from_learner = from.peer.0 < PeerId::ACCEPTED;
+        let key = if from_learner { from } else { to };
+        let Some(mut link) = self.wire.talks.remove(&key) else { return Ok(()) };
+        let mut buffer = std::mem::take(if from_learner { &mut link.up } else { &mut link.down });
         buffer.extend_from_slice(bytes);
+
         let mut used = 0;
-        let mut held = Ok(());
-        while held.is_ok() {
+        let mut result = Ok(());
+        while result.is_ok() {
             let rest = &buffer[used..];
-            if !up && talk.in_database {
-                let end = rest.windows(DATABASE_END.len()).position(|at| at == DATABASE_END);
+            if !from_learner && link.in_database {
+                let end =
+                    rest.windows(DATABASE_END.len()).position(|window| window == DATABASE_END);
                 let Some(end) = end else {
                     // The end marker may be split across two sends.
                     used += rest.len().saturating_sub(DATABASE_END.len());
                     break;
                 };
-                talk.in_database = false;
+                link.in_database = false;
                 used += end + DATABASE_END.len();
                 continue;
             }
+
             let (packet, length) = match Packet::cut(rest) {
-                Ok(Some(found)) => found,
+                Ok(Some(decoded)) => decoded,
                 Ok(None) => break,
                 Err(error) => {
                     let text = format!("{} sends what is no packet: {error}", name(from.server));
-                    held = Err(broken("i28_nothing_is_out_of_phase", text));
+                    result = Err(broken("i28_nothing_is_out_of_phase", text));
                     break;
                 }
             };
             used += length;
-            held = match up {
-                true => self.on_up(&mut talk, &packet, disk),
-                false => self.on_down(&mut talk, &packet, disk),
+            result = if from_learner {
+                self.on_up(&mut link, &packet, disk)
+            } else {
+                self.on_down(&mut link, &packet, disk)
             };
         }
+
         buffer.drain(..used);
-        *(if up { &mut talk.up } else { &mut talk.down }) = buffer;
-        self.wire.talks.insert(key, talk);
-        held
+        if from_learner {
+            link.up = buffer;
+        } else {
+            link.down = buffer;
+        }
+        self.wire.talks.insert(key, link);
+        result
     }
 
-    fn on_up(&mut self, talk: &mut Talk, packet: &Packet<'_>, disk: &Disk) -> Held {
+    fn on_up(&mut self, link: &mut Talk, packet: &Packet<'_>, disk: &Disk) -> Held {
         match packet.kind {
-            kind::OBSERVERINFO => talk.observer = true,
+            kind::OBSERVERINFO => link.observer = true,
             kind::ACKEPOCH => {
-                self.i13_the_epoch_is_promised_on_disk(talk, disk)?;
+                self.i13_the_epoch_is_promised_on_disk(link, disk)?;
                 // A value of -1 means that the epoch was already promised, possibly to another
                 // leader.
                 if packet.data != Some(&(-1i32).to_be_bytes()[..]) {
-                    self.i02_a_promise_is_given_once(talk)?;
+                    self.i02_a_promise_is_given_once(link)?;
                 }
             }
             // This ACK is sent once more after UPTODATE.
-            kind::ACK if packet.zxid.counter() == 0 && packet.zxid.epoch() < talk.epoch => {}
-            kind::ACK if packet.zxid.counter() == 0 && talk.took_offer => {}
+            kind::ACK if packet.zxid.counter() == 0 && packet.zxid.epoch() < link.epoch => {}
+            kind::ACK if packet.zxid.counter() == 0 && link.took_offer => {}
             kind::ACK if packet.zxid.counter() == 0 => {
-                self.i13_the_history_is_on_disk(talk, packet.zxid, disk)?;
-                talk.took_offer = true;
-                let acks = self.wire.acks.entry(talk.epoch).or_default();
-                acks.insert(talk.learner, talk.history_end);
+                self.i13_the_history_is_on_disk(link, packet.zxid, disk)?;
+                link.took_offer = true;
+                let acks = self.wire.acks.entry(link.epoch).or_default();
+                acks.insert(link.learner, link.history_end);
             }
             kind::ACK => {
-                self.i15_the_offer_is_taken_first(talk, packet.zxid)?;
-                self.i13_a_txn_is_on_disk_before_its_ack(talk, packet.zxid, disk)?;
-                talk.acked = packet.zxid;
-                let known = &mut self.servers[talk.learner];
+                self.i15_the_offer_is_taken_first(link, packet.zxid)?;
+                self.i13_a_txn_is_on_disk_before_its_ack(link, packet.zxid, disk)?;
+                link.acked = packet.zxid;
+                let known = &mut self.servers[link.learner];
                 known.acked = known.acked.max(packet.zxid);
-                let acks = self.wire.acks.entry(talk.epoch).or_default();
-                let have = acks.entry(talk.learner).or_insert(packet.zxid);
-                *have = packet.zxid.max(*have);
+                let acks = self.wire.acks.entry(link.epoch).or_default();
+                let acked = acks.entry(link.learner).or_insert(packet.zxid);
+                *acked = packet.zxid.max(*acked);
             }
             kind::REQUEST => {
                 let mut reader = Reader::new(packet.data.unwrap_or_default());
                 let session = reader.long("session").unwrap_or(0);
                 let cxid = reader.int("cxid").unwrap_or(0);
                 if Op(reader.int("op").unwrap_or(0)) == Op::SYNC {
-                    talk.syncs.push_back(talk.handed);
+                    link.syncs.push_back(link.handed);
                 } else {
-                    talk.requests.push_back((session, cxid));
-                    talk.handed += 1;
+                    link.requests.push_back((session, cxid));
+                    link.handed += 1;
                 }
             }
             _ => {}
@@ -170,25 +179,30 @@ impl Monitor {
         Ok(())
     }
 
-    fn on_down(&mut self, talk: &mut Talk, packet: &Packet<'_>, disk: &Disk) -> Held {
+    fn on_down(&mut self, link: &mut Talk, packet: &Packet<'_>, disk: &Disk) -> Held {
         let zxid = packet.zxid;
         match packet.kind {
             kind::LEADERINFO => {
-                talk.epoch = zxid.epoch();
-                if talk.serving {
+                link.epoch = zxid.epoch();
+                if link.serving {
                     // In an epoch rollover, the proposals sent so far become the new epoch's
                     // history.
-                    (talk.offered, talk.took_offer) = (false, false);
-                    talk.history_end = talk.history_end.max(talk.proposed);
+                    link.offered = false;
+                    link.took_offer = false;
+                    link.history_end = link.history_end.max(link.proposed);
                 }
             }
-            kind::DIFF => talk.history_end = zxid,
-            kind::TRUNC => (talk.history_end, talk.proposed) = (zxid, zxid),
+            kind::DIFF => link.history_end = zxid,
+            kind::TRUNC => {
+                link.history_end = zxid;
+                link.proposed = zxid;
+            }
             kind::SNAP => {
-                (talk.history_end, talk.proposed) = (zxid, zxid);
-                talk.in_database = true;
-                talk.by_database = true;
-                *self.wire.databases.entry(talk.learner).or_default() += 1;
+                link.history_end = zxid;
+                link.proposed = zxid;
+                link.in_database = true;
+                link.by_database = true;
+                *self.wire.databases.entry(link.learner).or_default() += 1;
             }
             kind::PROPOSAL | kind::INFORM | kind::INFORMANDACTIVATE => {
                 let mut txn = packet.data.unwrap_or_default();
@@ -196,73 +210,78 @@ impl Monitor {
                     // Skip the id of the next leader, which precedes the transaction.
                     txn = txn.get(8..).unwrap_or_default();
                 }
-                self.i16_proposals_are_in_order(talk, zxid, txn)?;
-                self.i24_writes_are_answered_in_order(talk, zxid, txn)?;
-                talk.proposed = zxid;
-                if !talk.offered {
-                    talk.history_end = zxid;
+                self.i16_proposals_are_in_order(link, zxid, txn)?;
+                self.i24_writes_are_answered_in_order(link, zxid, txn)?;
+                link.proposed = zxid;
+                if !link.offered {
+                    link.history_end = zxid;
                 }
                 if packet.kind == kind::PROPOSAL {
-                    talk.uncommitted.push_back(zxid);
+                    link.uncommitted.push_back(zxid);
                 } else {
-                    self.i17_a_quorum_commits(talk, zxid, disk)?;
-                    talk.committed = zxid;
+                    self.i17_a_quorum_commits(link, zxid, disk)?;
+                    link.committed = zxid;
                 }
             }
             kind::COMMIT | kind::COMMITANDACTIVATE => {
-                self.i16_commits_follow_proposals(talk, zxid)?;
-                if talk.serving {
-                    self.i17_a_quorum_commits(talk, zxid, disk)?;
+                self.i16_commits_follow_proposals(link, zxid)?;
+                if link.serving {
+                    self.i17_a_quorum_commits(link, zxid, disk)?;
                 }
-                talk.committed = zxid;
+                link.committed = zxid;
             }
             kind::NEWLEADER => {
-                self.i02_a_quorum_has_promised(talk)?;
-                talk.offered = true;
+                self.i02_a_quorum_has_promised(link)?;
+                link.offered = true;
             }
             kind::UPTODATE => {
-                self.i02_a_quorum_has_the_history(talk.leader, talk.epoch)?;
-                talk.serving = true;
+                self.i02_a_quorum_has_the_history(link.leader, link.epoch)?;
+                link.serving = true;
             }
-            kind::SYNC => self.i24_syncs_are_answered_in_order(talk)?,
+            kind::SYNC => self.i24_syncs_are_answered_in_order(link)?,
             _ => {}
         }
         Ok(())
     }
 
     /// Invariant 2: a server promises an epoch to one leader only.
-    fn i02_a_promise_is_given_once(&mut self, talk: &Talk) -> Held {
-        let to = (talk.epoch, talk.leader);
-        let others = self.wire.promised.range((talk.epoch, 0)..=(talk.epoch, usize::MAX));
-        let mut others = others.filter(|(key, who)| **key != to && who.contains(&talk.learner));
+    fn i02_a_promise_is_given_once(&mut self, link: &Talk) -> Held {
+        let to = (link.epoch, link.leader);
+        let others = self.wire.promised.range((link.epoch, 0)..=(link.epoch, usize::MAX));
+        let mut others =
+            others.filter(|(key, learners)| **key != to && learners.contains(&link.learner));
         // A server that lost its disk has forgotten its promises, so it is exempt.
-        let wiped = self.servers[talk.learner].wiped;
-        if let Some(((_, first), _)) = others.next().filter(|_| !wiped) {
-            let (who, first, second) = (name(talk.learner), name(*first), name(talk.leader));
-            let text = format!("{who}: promises {} to {first} and {second}", talk.epoch);
+        let wiped = self.servers[link.learner].wiped;
+        if !wiped && let Some(((_, first), _)) = others.next() {
+            let learner = name(link.learner);
+            let first = name(*first);
+            let second = name(link.leader);
+            let text = format!("{learner}: promises {} to {first} and {second}", link.epoch);
             return Err(broken("i02_one_leader", text));
         }
-        self.wire.promised.entry(to).or_default().insert(talk.learner);
+        self.wire.promised.entry(to).or_default().insert(link.learner);
         Ok(())
     }
 
     /// Invariant 2: only one leader enters an epoch, and only after a quorum has promised that
     /// epoch.
-    fn i02_a_quorum_has_promised(&mut self, talk: &Talk) -> Held {
-        let promised = self.wire.promised.get(&(talk.epoch, talk.leader));
-        let all: Vec<usize> = promised.into_iter().flatten().copied().collect();
-        let version = self.servers[talk.leader].version;
+    fn i02_a_quorum_has_promised(&mut self, link: &Talk) -> Held {
+        let promised = self.wire.promised.get(&(link.epoch, link.leader));
+        let learners: Vec<usize> = promised.into_iter().flatten().copied().collect();
+        let version = self.servers[link.leader].version;
         // Check the quorum only once, because the membership may change before later learners join.
-        let entered = self.choosers.contains_key(&talk.epoch);
-        if !entered && !self.is_quorum(version, all.iter().copied().chain([talk.leader])) {
-            let who = name(talk.leader);
-            let text = format!("{who}: epoch {} without a quorum: {all:?}", talk.epoch);
+        let entered = self.choosers.contains_key(&link.epoch);
+        if !entered && !self.is_quorum(version, learners.iter().copied().chain([link.leader])) {
+            let leader = name(link.leader);
+            let text = format!("{leader}: epoch {} without a quorum: {learners:?}", link.epoch);
             return Err(broken("i02_one_leader", text));
         }
-        let first = *self.choosers.entry(talk.epoch).or_insert(talk.leader);
-        if first != talk.leader {
-            let (first, second) = (name(first), name(talk.leader));
-            let text = format!("{first} and {second} enter epoch {}", talk.epoch);
+
+        let first = *self.choosers.entry(link.epoch).or_insert(link.leader);
+        if first != link.leader {
+            let first = name(first);
+            let second = name(link.leader);
+            let text = format!("{first} and {second} enter epoch {}", link.epoch);
             return Err(broken("i02_one_leader", text));
         }
         Ok(())
@@ -273,20 +292,21 @@ impl Monitor {
         if !self.established.insert(epoch) {
             return Ok(());
         }
-        let have = self.wire.followers_of(epoch);
+        let followers = self.wire.followers_of(epoch);
         let version = self.servers[leader].version;
-        if !self.is_quorum(version, have.iter().copied().chain([leader])) {
-            let text = format!("{}: established in {epoch} with {have:?}", name(leader));
+        if !self.is_quorum(version, followers.iter().copied().chain([leader])) {
+            let text = format!("{}: established in {epoch} with {followers:?}", name(leader));
             return Err(broken("i02_one_leader", text));
         }
         Ok(())
     }
 
     /// Invariant 13: the accepted epoch is durable before ACKEPOCH is sent.
-    fn i13_the_epoch_is_promised_on_disk(&self, talk: &Talk, disk: &Disk) -> Held {
-        if disk.epochs().accepted < talk.epoch {
-            let (who, have) = (name(talk.learner), disk.epochs());
-            let text = format!("{who}: promises {} with {have:?}", talk.epoch);
+    fn i13_the_epoch_is_promised_on_disk(&self, link: &Talk, disk: &Disk) -> Held {
+        if disk.epochs().accepted < link.epoch {
+            let learner = name(link.learner);
+            let epochs = disk.epochs();
+            let text = format!("{learner}: promises {} with {epochs:?}", link.epoch);
             return Err(broken("i13_promises_are_on_disk", text));
         }
         Ok(())
@@ -294,35 +314,36 @@ impl Monitor {
 
     /// Invariant 13: the leader's history and the current epoch are durable before NEWLEADER is
     /// acknowledged.
-    fn i13_the_history_is_on_disk(&self, talk: &Talk, zxid: Zxid, disk: &Disk) -> Held {
-        let end = talk.history_end;
-        let have = end.counter() == 0 || disk.has(end);
+    fn i13_the_history_is_on_disk(&self, link: &Talk, zxid: Zxid, disk: &Disk) -> Held {
+        let end = link.history_end;
+        let has_history = end.counter() == 0 || disk.has(end);
         let epoch = disk.epochs().current;
-        if !talk.offered || zxid.epoch() != talk.epoch || !have || epoch < talk.epoch {
-            let who = name(talk.learner);
+        if !link.offered || zxid.epoch() != link.epoch || !has_history || epoch < link.epoch {
+            let learner = name(link.learner);
             let last = disk.durable_last();
-            let text =
-                format!("{who}: takes {zxid} with {last} in {epoch}, the history ends at {end}");
+            let text = format!(
+                "{learner}: takes {zxid} with {last} in {epoch}, the history ends at {end}"
+            );
             return Err(broken("i13_promises_are_on_disk", text));
         }
         Ok(())
     }
 
     /// Invariant 13: a transaction and its predecessors are durable before it is acknowledged.
-    fn i13_a_txn_is_on_disk_before_its_ack(&self, talk: &Talk, zxid: Zxid, disk: &Disk) -> Held {
+    fn i13_a_txn_is_on_disk_before_its_ack(&self, link: &Talk, zxid: Zxid, disk: &Disk) -> Held {
         if !disk.has(zxid) {
             let last = disk.durable_last();
-            let text = format!("{}: acknowledges {zxid} with {last}", name(talk.learner));
+            let text = format!("{}: acknowledges {zxid} with {last}", name(link.learner));
             return Err(broken("i13_promises_are_on_disk", text));
         }
         Ok(())
     }
 
     /// Invariant 15: proposals are acknowledged once each, in order, and only after NEWLEADER.
-    fn i15_the_offer_is_taken_first(&self, talk: &Talk, zxid: Zxid) -> Held {
-        if !talk.took_offer || zxid <= talk.acked {
-            let acked = talk.acked;
-            let text = format!("{}: acknowledges {zxid} behind {acked}", name(talk.learner));
+    fn i15_the_offer_is_taken_first(&self, link: &Talk, zxid: Zxid) -> Held {
+        if !link.took_offer || zxid <= link.acked {
+            let acked = link.acked;
+            let text = format!("{}: acknowledges {zxid} behind {acked}", name(link.learner));
             return Err(broken("i15_newleader_is_acknowledged_first", text));
         }
         Ok(())
@@ -330,45 +351,47 @@ impl Monitor {
 
     /// Invariants 3 and 16: the proposals on a connection match the logged transactions and are
     /// consecutive.
-    fn i16_proposals_are_in_order(&self, talk: &Talk, zxid: Zxid, txn: &[u8]) -> Held {
+    fn i16_proposals_are_in_order(&self, link: &Talk, zxid: Zxid, txn: &[u8]) -> Held {
         if self.proposed.get(&zxid).is_none_or(|known| *known.txn != *txn) {
-            let text = format!("{}: {zxid} is sent with another content", name(talk.leader));
+            let text = format!("{}: {zxid} is sent with another content", name(link.leader));
             return Err(broken("i03_one_content", text));
         }
-        let last = talk.proposed;
+
+        let last = link.proposed;
         let first = last == Zxid::ZERO;
         let next = zxid.epoch() > last.epoch() && zxid.counter() == 1 || zxid.0 == last.0 + 1;
         if !first && !next {
-            let text = format!("{}: {zxid} is proposed behind {last}", name(talk.leader));
+            let text = format!("{}: {zxid} is proposed behind {last}", name(link.leader));
             return Err(broken("i16_commits_follow_proposals", text));
         }
         Ok(())
     }
 
     /// Invariant 16: a commit is for the oldest open proposal of the connection.
-    fn i16_commits_follow_proposals(&self, talk: &mut Talk, zxid: Zxid) -> Held {
-        let oldest = talk.uncommitted.pop_front();
+    fn i16_commits_follow_proposals(&self, link: &mut Talk, zxid: Zxid) -> Held {
+        let oldest = link.uncommitted.pop_front();
         if oldest != Some(zxid) {
-            let text = format!("{}: COMMIT of {zxid}, due {oldest:?}", name(talk.leader));
+            let text = format!("{}: COMMIT of {zxid}, due {oldest:?}", name(link.leader));
             return Err(broken("i16_commits_follow_proposals", text));
         }
         Ok(())
     }
 
     /// Invariant 17: a transaction is committed only when a quorum has acknowledged it.
-    fn i17_a_quorum_commits(&self, talk: &Talk, zxid: Zxid, disk: &Disk) -> Held {
-        let acks = self.wire.acks.get(&talk.epoch);
+    fn i17_a_quorum_commits(&self, link: &Talk, zxid: Zxid, disk: &Disk) -> Held {
+        let acks = self.wire.acks.get(&link.epoch);
         let acks = acks.into_iter().flatten().filter(|(_, acked)| **acked >= zxid);
-        let mut have: Vec<usize> = acks.map(|(server, _)| *server).collect();
+        let mut acked_by: Vec<usize> = acks.map(|(server, _)| *server).collect();
         // Transactions that an earlier leader committed are part of the history that a quorum has.
         if disk.has(zxid) {
-            have.push(talk.leader);
+            acked_by.push(link.leader);
         }
+
         let Proposed { config, before, .. } = &self.proposed[&zxid];
-        let decide = BTreeSet::from([*config, *before]);
-        let quorum = |version: &i64| self.is_quorum(*version, have.iter().copied());
-        if zxid.epoch() == talk.epoch && !decide.iter().all(quorum) {
-            let text = format!("{}: {zxid} is committed with {have:?}", name(talk.leader));
+        let versions = BTreeSet::from([*config, *before]);
+        let quorum = |version: &i64| self.is_quorum(*version, acked_by.iter().copied());
+        if zxid.epoch() == link.epoch && !versions.iter().all(quorum) {
+            let text = format!("{}: {zxid} is committed with {acked_by:?}", name(link.leader));
             return Err(broken("i17_a_quorum_commits", text));
         }
         Ok(())
@@ -376,21 +399,21 @@ impl Monitor {
 
     /// Invariant 24: each write that a learner forwards becomes one transaction, in the order of
     /// forwarding.
-    fn i24_writes_are_answered_in_order(&self, talk: &mut Talk, zxid: Zxid, txn: &[u8]) -> Held {
+    fn i24_writes_are_answered_in_order(&self, link: &mut Talk, zxid: Zxid, txn: &[u8]) -> Held {
         let Ok(header) = TxnHeader::decode(&mut Reader::new(txn)) else { return Ok(()) };
         let key = (header.session, header.cxid);
-        match talk.requests.iter().position(|request| *request == key) {
+        match link.requests.iter().position(|request| *request == key) {
             None => Ok(()),
             Some(0) => {
-                talk.requests.pop_front();
-                talk.answered.push(zxid);
+                link.requests.pop_front();
+                link.answered.push(zxid);
                 Ok(())
             }
             // The transaction may belong to another connection that used the same xid.
             Some(_) if self.xids_repeat => Ok(()),
-            Some(place) => {
+            Some(position) => {
                 let text =
-                    format!("{}: {zxid} is write {place} of those that wait", name(talk.leader));
+                    format!("{}: {zxid} is write {position} of those that wait", name(link.leader));
                 Err(broken("i24_requests_are_answered_in_order", text))
             }
         }
@@ -398,15 +421,15 @@ impl Monitor {
 
     /// Invariant 24: a sync is answered after the commits of the writes that were forwarded before
     /// it.
-    fn i24_syncs_are_answered_in_order(&self, talk: &mut Talk) -> Held {
-        let done = talk.answered.len();
-        let before = talk.syncs.pop_front();
+    fn i24_syncs_are_answered_in_order(&self, link: &mut Talk) -> Held {
+        let done = link.answered.len();
+        let before = link.syncs.pop_front();
         let newest =
-            before.and_then(|before| before.checked_sub(1)).map(|at| talk.answered.get(at));
-        let committed = newest.is_none_or(|zxid| zxid.is_some_and(|zxid| *zxid <= talk.committed));
+            before.and_then(|before| before.checked_sub(1)).map(|index| link.answered.get(index));
+        let committed = newest.is_none_or(|zxid| zxid.is_some_and(|zxid| *zxid <= link.committed));
         if before.is_none() || !committed {
             let text =
-                format!("{}: a sync behind {before:?} writes, {done} done", name(talk.leader));
+                format!("{}: a sync behind {before:?} writes, {done} done", name(link.leader));
             return Err(broken("i24_requests_are_answered_in_order", text));
         }
         Ok(())
@@ -414,7 +437,7 @@ impl Monitor {
 
     /// Returns whether a learner is still synchronizing from a leader's snapshot.
     pub fn sends_database(&self, to: &End) -> bool {
-        self.wire.talks.get(to).is_some_and(|talk| talk.by_database && !talk.serving)
+        self.wire.talks.get(to).is_some_and(|link| link.by_database && !link.serving)
     }
 
     /// Returns the number of snapshots that were sent to a server.
@@ -424,11 +447,12 @@ impl Monitor {
 
     /// Invariant 24: no forwarded request is pending once the ensemble is idle.
     pub fn i24_nothing_waits(&self, lives: impl Fn(&End) -> bool) -> Held {
-        let talks = self.wire.talks.iter().filter(|(end, talk)| talk.serving && lives(end));
-        for (_, talk) in talks {
-            if !talk.requests.is_empty() || !talk.syncs.is_empty() {
-                let (learner, waits) = (name(talk.learner), talk.requests.len());
-                let text = format!("{learner}: {waits} writes, {} syncs wait", talk.syncs.len());
+        let talks = self.wire.talks.iter().filter(|(end, link)| link.serving && lives(end));
+        for (_, link) in talks {
+            if !link.requests.is_empty() || !link.syncs.is_empty() {
+                let learner = name(link.learner);
+                let waits = link.requests.len();
+                let text = format!("{learner}: {waits} writes, {} syncs wait", link.syncs.len());
                 return Err(broken("i24_requests_are_answered_in_order", text));
             }
         }
@@ -448,6 +472,7 @@ impl Monitor {
             votes.bytes.drain(..length);
             votes.greeted = true;
         }
+
         let buffer = std::mem::take(&mut votes.bytes);
         let mut used = 0;
         while let Some(head) = buffer[used..].first_chunk::<4>() {
@@ -467,14 +492,18 @@ impl Monitor {
         use zk_core::zab::election::State;
         let server = from.server;
         let me = server as i64 + 1;
-        let Some(heard) = zk_core::zab::notification::decode(me, frame) else { return Ok(()) };
-        let (vote, seen) = (heard.vote, self.wire.rounds.entry(server).or_insert((0, 0)));
+        let Some(notification) = zk_core::zab::notification::decode(me, frame) else {
+            return Ok(());
+        };
+        let vote = notification.vote;
+        let seen = self.wire.rounds.entry(server).or_insert((0, 0));
         // The last vote is repeated on a new connection, and may be old.
         let abstains = vote.zxid == Zxid::NONE;
         let old = (from.boot, vote.round) <= *seen;
-        if heard.state != State::Looking || vote.leader != me || old || abstains {
+        if notification.state != State::Looking || vote.leader != me || old || abstains {
             return Ok(());
         }
+
         *seen = (from.boot, vote.round);
         let epochs = disk.epochs();
         let base = Zxid::new(epochs.current as i32, 0);
@@ -525,9 +554,10 @@ impl Monitor {
         if let Some(leader) = line.strip_prefix("ensemble: elected leader=") {
             known.leader = leader.parse().ok();
         }
+
         let asked = line.starts_with(&format!("ensemble: syncing kind={} ", kind::SNAP));
         match (known.refused, known.leader) {
-            (Some((leader, at_ms)), Some(now)) if asked && leader == now => {
+            (Some((leader, at_ms)), Some(current)) if asked && leader == current => {
                 if now_ms - at_ms >= PAUSE_MS_MIN {
                     return Ok(());
                 }

@@ -78,6 +78,7 @@ impl World {
             self.shut_down(*server);
             *self.operator.names.moves.entry(*server).or_default() += 1;
         }
+
         for server in self.shuffled() {
             let file = self.update_addresses(server);
             let is_paused = self.servers[server].paused_until_ms > self.now_ms;

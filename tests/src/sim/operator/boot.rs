@@ -12,19 +12,25 @@ impl World {
     /// # Errors
     /// Returns the reason if the server refuses to start.
     pub(in crate::sim) fn boot(&mut self, server: usize) -> Result<(Config, Recovered), String> {
-        let (wall_ms, state) = (self.now_of(server).wall_ms, &mut self.servers[server]);
+        let wall_ms = self.now_of(server).wall_ms;
+        let state = &mut self.servers[server];
         state.member().fresh_cluster = u128::from(state.boots) << 8 | (server as u128 + 1);
         let mut config = state.config.clone();
-        config.ensemble.take_if(|_| state.is_standalone);
+        if state.is_standalone {
+            config.ensemble = None;
+        }
+
         let disk = &mut state.disk;
-        let (mut recovered, mut stored) = (disk.load(&config)?, disk.stored.clone());
-        let verified = match disk.is_damaged {
-            true => Start::Damaged("a bit has flipped".to_owned()),
-            false => stored.on_loaded(&config, server as i64 + 1, &recovered),
+        let mut recovered = disk.load(&config)?;
+        let mut stored = disk.stored.clone();
+        let verified = if disk.is_damaged {
+            Start::Damaged("a bit has flipped".to_owned())
+        } else {
+            stored.on_loaded(&config, server as i64 + 1, &recovered)
         };
         match verified {
             Start::Loaded => {}
-            Start::Refused(why) => return Err(why),
+            Start::Refused(reason) => return Err(reason),
             Start::Empty => {
                 disk.wipe();
                 self.counts.count("standalone server without znodes");
@@ -33,7 +39,7 @@ impl World {
             Start::Damaged(cause) => {
                 stored
                     .on_damage(&config, disk.epochs(), wall_ms)
-                    .map_err(|why| format!("{cause}: {why}"))?;
+                    .map_err(|reason| format!("{cause}: {reason}"))?;
                 disk.is_damaged = true;
                 if bugs::on(Bug::FilesMovedFirst) {
                     disk.lose_log();
@@ -41,6 +47,7 @@ impl World {
                 recovered = disk.load(&config)?;
             }
         }
+
         disk.stored = stored.clone();
         stored.configure(&mut config);
         if !disk.is_damaged {
@@ -53,7 +60,8 @@ impl World {
     /// change or restore the damaged file.
     pub(in crate::sim) fn undo_change(&mut self, server: usize) {
         let state = &mut self.servers[server];
-        (state.is_standalone, state.disk.is_damaged) = (false, false);
+        state.is_standalone = false;
+        state.disk.is_damaged = false;
         state.restart_at_ms = Some(self.now_ms + 1_000);
     }
 }

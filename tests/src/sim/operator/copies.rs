@@ -62,7 +62,7 @@ struct CopiedServer {
 impl World {
     /// Runs a copy of a random kind. In half of the cases, the original is stopped first.
     pub(super) fn copy_server(&mut self, server: usize) -> bool {
-        let is_ready = (0..self.servers.len()).all(|it| self.is_healthy(it))
+        let is_ready = (0..self.servers.len()).all(|member| self.is_healthy(member))
             && self.settled_list().is_some_and(|list| list.is_voter(server as i64 + 1));
         if is_ready {
             if self.rng.one_in(2) {
@@ -155,6 +155,7 @@ impl World {
         let member = config.ensemble.as_mut().expect("it is in an ensemble");
         member.fresh_cluster = u128::MAX - self.now_ms as u128;
         member.proposed = None;
+
         let alone = Members::parse(&line(original, false)).expect("the line is right");
         let elsewhere = |server| format!("copy{server}");
         member.members = match kind {
@@ -168,6 +169,7 @@ impl World {
                 member.members.with_version(0)
             }
         };
+
         disk.stored.configure(&mut config);
         let loaded = disk.load(&config).expect("the original is healthy");
         let replica = Replica::new(config.clone(), loaded, self.now_of(original));
@@ -197,9 +199,12 @@ impl World {
                     self.operator.copy_links.ends.remove(&end);
                     self.step_member(end, Event::PeerClosed { peer: end.peer });
                 }
-                other => _ = copy.disk.carry_out_at_once(other, &effects.bytes),
+                other => {
+                    copy.disk.carry_out_at_once(other, &effects.bytes);
+                }
             }
         }
+
         while let Some(done) = copy.disk.finish(&copy.config) {
             done.tell(|event| self.step_copy(copy, event));
         }
@@ -215,11 +220,16 @@ impl World {
         if to.is_some() && matches!(copy.kind, CopyKind::Alone | CopyKind::WholeEnsemble) {
             self.i45_a_copy_has_no_effect("a copy on other hosts dials the original");
         }
+
         let links = &mut self.operator.copy_links;
         let runs = |to: &usize| {
             self.servers[*to].replica.is_some() && self.servers[*to].paused_until_ms <= self.now_ms
         };
-        let Some(server) = to.filter(runs) else { return links.inbox.push_back((peer, None)) };
+        let Some(server) = to.filter(runs) else {
+            links.inbox.push_back((peer, None));
+            return;
+        };
+
         links.count += 1;
         links.sid = copy.original as i64 + 1;
         let end =
@@ -232,10 +242,10 @@ impl World {
     fn step_member(&mut self, end: End, event: Event<'_>) {
         let trouble = |world: &World| world.servers[end.server].replica.as_ref()?.trouble();
         if self.servers[end.server].boots == end.boot {
-            let was_sound = trouble(self).is_none();
+            let was_healthy = trouble(self).is_none();
             self.step(end.server, event);
-            if was_sound && let Some((_, why)) = trouble(self) {
-                self.i45_a_copy_has_no_effect(&why);
+            if was_healthy && let Some((_, reason)) = trouble(self) {
+                self.i45_a_copy_has_no_effect(&reason);
             }
         }
     }

@@ -32,9 +32,10 @@ impl World {
         let anchor = self.draw_voter(&before);
         let list = self.draw_list(anchor);
         self.note(|| format!("the files get {}", list.text.replace('\n', " ")));
+
         self.operator.edits.clear();
         for server in self.shuffled() {
-            let is_in = |it: &Members| it.servers.contains_key(&(server as i64 + 1));
+            let is_in = |members: &Members| members.servers.contains_key(&(server as i64 + 1));
             if is_in(&list) && !is_in(&before) && self.rng.one_in(2) && self.take_out_spare(server)
             {
                 self.empty_disk(server, &list);
@@ -78,10 +79,12 @@ impl World {
         // lines.
         let is_versioned = self.plan.reconfigs && (self.healed || self.now_ms % 3 != 0);
         let list = &list.with_version(if is_versioned { stored.committed.version } else { 0 });
-        (state.member().members, state.member().proposed) = (list.clone(), None);
+        state.member().members = list.clone();
+        state.member().proposed = None;
         self.note(|| format!("S{} has the edited file", server + 1));
         if self.rng.one_in(2) {
-            return self.step(server, Event::FileRead { members: list });
+            self.step(server, Event::FileRead { members: list });
+            return;
         }
         self.shut_down(server);
         self.start_within(server, 300);
@@ -90,9 +93,10 @@ impl World {
     /// Asks a server for a random membership change or leader change.
     pub(super) fn give_order(&mut self, server: usize) -> bool {
         let other = self.rng.below(self.servers.len());
-        let order = match self.rng.one_in(2) {
-            true => Order::Leader(other as i64 + 1),
-            false => Order::Members { text: self.draw_list(other).text, version: -1 },
+        let order = if self.rng.one_in(2) {
+            Order::Leader(other as i64 + 1)
+        } else {
+            Order::Members { text: self.draw_list(other).text, version: -1 }
         };
         self.order(server, &order);
         self.servers[server].serving
@@ -109,6 +113,7 @@ impl World {
         if lines.is_empty() {
             return false;
         }
+
         lines.push(line(server, true));
         let file = Members::parse(&lines.join("\n")).expect("the lines are right");
         let text = self.draw_list(server).text;
@@ -130,37 +135,48 @@ impl World {
     pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
         // A leader that the others have replaced looks healthy during its pause, and briefly after
         // it.
-        let runs = |world: &World, it: usize| world.servers[it].paused_until_ms <= world.now_ms;
-        let is_whole = |world: &World| {
-            let leaders = world.servers.iter().filter_map(|it| it.replica.as_ref()?.leads());
+        let runs =
+            |world: &World, server: usize| world.servers[server].paused_until_ms <= world.now_ms;
+        let all_healthy = |world: &World| {
+            let leaders =
+                world.servers.iter().filter_map(|server| server.replica.as_ref()?.leads());
             leaders.count() == 1
-                && (0..world.servers.len()).all(|it| world.is_healthy(it) && runs(world, it))
+                && (0..world.servers.len())
+                    .all(|server| world.is_healthy(server) && runs(world, server))
         };
         // Let earlier edits take effect first.
         self.pass(1_000);
-        self.pass_until(CHANGE_MS, |world| is_whole(world) && world.settled_list().is_some());
+        self.pass_until(CHANGE_MS, |world| all_healthy(world) && world.settled_list().is_some());
         let Some(before) = self.settled_list() else {
             self.fail(broken("i35_a_list_comes_into_force", "the lists differ".to_owned()))
         };
+
         let anchor = self.draw_voter(&before);
         let list = self.draw_list(anchor);
-        let has_no_edit = |it: &crate::sim::Server| {
-            it.disk.stored.list.as_ref().is_some_and(|it| !it.edited && !it.file.same_roles(&list))
+        let has_no_edit = |server: &crate::sim::Server| {
+            let stored = server.disk.stored.list.as_ref();
+            stored.is_some_and(|stored| !stored.edited && !stored.file.same_roles(&list))
         };
         let by_files = self.servers.iter().all(has_no_edit) && self.rng.one_in(2);
         let observes = |sid: i64| {
             let replica = self.servers[sid as usize - 1].replica.as_ref();
-            replica.is_some_and(|it| it.role() == ServerRole::Observing)
+            replica.is_some_and(|replica| replica.role() == ServerRole::Observing)
         };
         if !by_files && !list.is_quorum(&list.voters().filter(|sid| !observes(*sid)).collect()) {
             // The request would be rejected, because observers cannot acknowledge the reconfig.
             return;
         }
-        for sid in list.servers.keys().filter(|_| by_files) {
-            self.edit_file(*sid as usize - 1, &list);
+
+        if by_files {
+            for sid in list.servers.keys() {
+                self.edit_file(*sid as usize - 1, &list);
+            }
         }
-        let is_done =
-            |it: &World| is_whole(it) && it.settled_list().is_some_and(|it| it.same_roles(&list));
+
+        let is_done = |world: &World| {
+            all_healthy(world)
+                && world.settled_list().is_some_and(|active| active.same_roles(&list))
+        };
         for _ in 0..CHANGE_MS / 2_000 {
             if !by_files {
                 self.order(anchor, &Order::Members { text: list.text.clone(), version: -1 });
@@ -172,7 +188,7 @@ impl World {
             let answer = self.servers[anchor]
                 .replica
                 .as_ref()
-                .and_then(|it| it.answer(self.operator.orders));
+                .and_then(|replica| replica.answer(self.operator.orders));
             if !by_files
                 && answer.is_some_and(Result::is_ok)
                 && self.settled_list().as_ref() == Some(&before)

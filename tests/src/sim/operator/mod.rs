@@ -94,6 +94,7 @@ impl World {
         self.shut_down(server);
         self.pass(1_500);
         self.start_within(server, 500);
+
         let own = &self.servers[server].disk;
         let has_more = |other: usize| {
             let disk = &self.servers[other].disk;

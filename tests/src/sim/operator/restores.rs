@@ -23,17 +23,21 @@ impl World {
             state.is_standalone = self.rng.one_in(2);
             state.restart_at_ms = state.is_standalone.then_some(1);
         }
+
         let mut with_data = Vec::new();
         for server in self.shuffled() {
             let ms = self.rng.below(4 * self.plan.think_ms);
             self.pass(ms as i64);
             self.shut_down(server);
-            with_data.extend(self.has_writes(server).then_some(server));
+            if self.has_writes(server) {
+                with_data.push(server);
+            }
             self.servers[server].is_standalone = false;
             self.start_within(server, 100);
         }
+
         self.operator.has_forked =
-            with_data.len() > 1 || with_data.iter().any(|it| *it >= self.plan.voters);
+            with_data.len() > 1 || with_data.iter().any(|server| *server >= self.plan.voters);
         self.counts.count("standalone servers join");
     }
 
@@ -48,7 +52,9 @@ impl World {
             self.start(server);
             if self.servers[server].is_standalone {
                 // Let clients that other servers are holding move to the standalone server.
-                (0..self.clients.len()).for_each(|_| self.abandon_any());
+                for _ in 0..self.clients.len() {
+                    self.abandon_any();
+                }
             }
             self.pass(if is_standalone { 1_000 } else { 0 });
         }
@@ -69,7 +75,8 @@ impl World {
     fn put_disk(&mut self, server: usize, (disk, cluster): (Disk, Cluster)) {
         self.note(|| format!("S{} gets a disk that ends at {}", server + 1, disk.durable_last()));
         let state = &mut self.servers[server];
-        (state.member().cluster, state.member().proposed) = (cluster, None);
+        state.member().cluster = cluster;
+        state.member().proposed = None;
         state.disk = disk;
         self.release_promise(server);
     }
@@ -77,17 +84,26 @@ impl World {
     /// Takes an image of all disks, or restores the previous image on one server, a quorum or all
     /// servers.
     pub(super) fn restore(&mut self, server: usize) -> bool {
-        let is_whole = (0..self.servers.len()).all(|it| self.is_healthy(it));
-        let Some(list) = self.settled_list().filter(|_| is_whole) else { return false };
+        if !(0..self.servers.len()).all(|member| self.is_healthy(member)) {
+            return false;
+        }
+        let Some(list) = self.settled_list() else { return false };
         let Some(Image { mut disks, list: old }) = self.operator.image.take() else {
-            let disks =
-                self.servers.iter_mut().map(|it| (it.disk.image(), it.member().cluster)).collect();
+            let disks = self
+                .servers
+                .iter_mut()
+                .map(|state| (state.disk.image(), state.member().cluster))
+                .collect();
             self.operator.image = Some(Image { disks, list });
             self.pass(500);
             return self.rng.one_in(2) && self.restore(server);
         };
+
         if self.rng.one_in(3) {
-            disks.iter_mut().for_each(|it| *it = (it.0.backup(), Cluster::default()));
+            for (disk, cluster) in &mut disks {
+                *disk = disk.backup();
+                *cluster = Cluster::default();
+            }
         }
         // Servers cannot detect that a quorum of an older membership was restored, so restore all
         // of them if the membership has changed.
@@ -143,7 +159,8 @@ impl World {
             self.start_within(server, ms);
         }
         self.operator.edits.clear();
-        (self.operator.image, self.operator.has_forked) = (None, true);
+        self.operator.image = None;
+        self.operator.has_forked = true;
         self.forget_history();
     }
 
@@ -154,20 +171,24 @@ impl World {
         if !list.is_voter(server as i64 + 1) || self.servers[server].disk.is_damaged {
             return false;
         }
+
         let returning = self.rng.below(2 * self.servers.len());
         let is_harmless =
             self.settled_list().is_some_and(|old| old.voters().count() > 1) && !self.healed;
         self.give_up_history();
-        let epoch =
-            1_000 + self.servers.iter().map(|it| it.disk.epochs().accepted).max().unwrap_or(0);
+        let epoch = 1_000
+            + self.servers.iter().map(|state| state.disk.epochs().accepted).max().unwrap_or(0);
         let disk = self.servers[server].disk.recovered(&self.servers[server].config, epoch);
         for other in (0..self.servers.len()).filter(|other| *other != returning || !is_harmless) {
             self.empty_disk(other, &list);
         }
         // An ensemble has no ID during its first second, or while any voter runs ZooKeeper.
-        if let Some(old) = self.servers.get_mut(returning).filter(|_| self.now_ms % 3 == 0) {
+        if self.now_ms % 3 == 0
+            && let Some(old) = self.servers.get_mut(returning)
+        {
             old.member().cluster = Cluster::default();
         }
+
         self.put_image(
             server,
             &list,
@@ -184,16 +205,18 @@ impl World {
             trouble.is_some_and(|(trouble, _)| trouble == Trouble::Diverged)
         };
         let all = 0..self.servers.len();
-        let is_decided = |it: &World| {
-            all.clone().all(|server| it.is_healthy(server) || has_diverged(it, server))
+        let is_decided = |world: &World| {
+            all.clone().all(|server| world.is_healthy(server) || has_diverged(world, server))
         };
         if !self.operator.has_forked {
             return;
         }
+
         self.pass(2_000);
         self.pass_until(PATIENCE_MS, is_decided);
         let diverged = Vec::from_iter(all.clone().filter(|server| has_diverged(self, *server)));
-        let leader = self.newest_leader().and_then(|it| self.servers[it].disk.stored.list.clone());
+        let leader =
+            self.newest_leader().and_then(|leader| self.servers[leader].disk.stored.list.clone());
         match leader {
             _ if diverged.is_empty() => {}
             Some(list) => {
@@ -206,7 +229,11 @@ impl World {
             }
             None => {
                 self.counts.count("no history has a quorum");
-                all.clone().any(|server| self.recover(server));
+                for server in all.clone() {
+                    if self.recover(server) {
+                        break;
+                    }
+                }
             }
         }
     }

@@ -35,12 +35,12 @@ impl World {
     }
 
     fn has_voters(&self, server: usize, servers: &[usize]) -> bool {
-        let overview = self.servers[server].replica.as_ref().and_then(|it| it.overview());
-        overview.is_some_and(|it| it.members.same_roles(&voters(servers)))
+        let overview = self.servers[server].replica.as_ref().and_then(|replica| replica.overview());
+        overview.is_some_and(|overview| overview.members.same_roles(&voters(servers)))
     }
 
     fn stays_out(&self, server: usize) -> bool {
-        let trouble = self.servers[server].replica.as_ref().and_then(|it| it.trouble());
+        let trouble = self.servers[server].replica.as_ref().and_then(|replica| replica.trouble());
         !self.serves(server) && trouble.is_some_and(|(trouble, _)| trouble == Trouble::Diverged)
     }
 
@@ -63,7 +63,9 @@ impl World {
             // A leader needs up to `syncLimit` to notice that it has lost its quorum.
             world.run_copy(original, kind, 10_000);
         }
-        stopped.into_iter().for_each(|server| world.restart(server));
+        for server in stopped {
+            world.restart(server);
+        }
         world.all_serve();
         assert!((0..3).all(|server| world.has_voters(server, &[0, 1, 2])));
     }
@@ -79,7 +81,10 @@ impl World {
         world.update_addresses(0);
         for _ in 0..2 {
             world.restart(0);
-            assert!(world.pass_until(10_000, |it| it.serves(0)), "it does not join through NAT");
+            assert!(
+                world.pass_until(10_000, |world| world.serves(0)),
+                "it does not join through NAT"
+            );
             world.shut_down(0);
         }
     }
@@ -123,7 +128,9 @@ impl World {
     pub fn new_voter_restarts_in_a_mixed_ensemble() {
         let mut world = World::operated(1, false);
         world.order_voters(&[0, 1, 2]);
-        [2, 3].into_iter().for_each(|server| world.shut_down(server));
+        for server in [2, 3] {
+            world.shut_down(server);
+        }
         let stored = world.servers[3].disk.stored.list.as_mut().expect("it has followed");
         stored.without_list.insert(3);
         world.start(3);
@@ -139,7 +146,9 @@ impl World {
             world.servers[server].member().cluster = Cluster { id: 1 << 64, agreed: true };
         }
         world.put_image(0, &voters(&[0]), world.recovered_disk(1_000));
-        (0..3).for_each(|server| world.restart(server));
+        for server in 0..3 {
+            world.restart(server);
+        }
         world.pass(20_000);
         assert!((0..3).all(|server| world.serves(server)), "one ensemble has stopped the other");
     }
@@ -149,21 +158,31 @@ impl World {
     pub fn old_members_return(is_partitioned: bool) {
         let mut world = World::operated(2, false);
         let new = voters(&[0, 3, 4]);
-        (0..5).for_each(|server| world.shut_down(server));
+        for server in 0..5 {
+            world.shut_down(server);
+        }
         world.put_image(0, &new, world.recovered_disk(1_000));
-        [3, 4].into_iter().for_each(|server| world.empty_disk(server, &new));
-        [0, 3, 4].into_iter().for_each(|server| world.restart(server));
+        for server in [3, 4] {
+            world.empty_disk(server, &new);
+        }
+        for server in [0, 3, 4] {
+            world.restart(server);
+        }
         world.all_serve();
         if is_partitioned {
             world.net.cut.extend([(0, 1), (1, 0), (0, 2), (2, 0)]);
         }
-        [1, 2].into_iter().for_each(|server| world.restart(server));
+        for server in [1, 2] {
+            world.restart(server);
+        }
         world.pass(20_000);
         world.mend();
         world.pass(10_000);
         assert!(world.stays_out(1) && world.stays_out(2), "the old members serve");
         assert!(world.is_healthy(0));
-        [0, 3, 4].into_iter().for_each(|server| world.shut_down(server));
+        for server in [0, 3, 4] {
+            world.shut_down(server);
+        }
         world.pass(10_000);
         assert!(world.stays_out(1), "an outage of the new ensemble revives the old one");
         world.empty_disk(0, &voters(&[0, 1, 2]));
@@ -178,17 +197,25 @@ impl World {
         let mut world = World::operated(0, false);
         let recovered = world.recovered_disk(if has_id { 1 } else { 1_000 });
         for _ in 0..2 {
-            (0..3).for_each(|server| world.shut_down(server));
-            (0..3).for_each(|server| world.restart(server));
+            for server in 0..3 {
+                world.shut_down(server);
+            }
+            for server in 0..3 {
+                world.restart(server);
+            }
             world.pass(5_000);
         }
         world.order_voters(&[0, 2]);
-        (0..3).for_each(|server| world.shut_down(server));
+        for server in 0..3 {
+            world.shut_down(server);
+        }
         if !has_id {
             world.servers[2].member().cluster = Cluster::default();
         }
         world.put_image(0, &voters(&[0, 1, 2]), recovered);
-        [0, 2].into_iter().for_each(|server| world.restart(server));
+        for server in [0, 2] {
+            world.restart(server);
+        }
         world.pass(20_000);
         assert!(world.has_voters(0, &[0, 1, 2]), "the old membership was adopted");
         assert!(!world.serves(2));

@@ -13,7 +13,7 @@ use crate::sim::plan::Story;
 /// The interval between checks of the servers' trees. A server is also checked when it stops.
 const LOOK_MS: i64 = 200;
 /// The root data that marks a deliberately corrupted tree.
-const FALSE: &[u8] = b"false";
+const CORRUPTION_MARKER: &[u8] = b"false";
 
 /// The call numbers of the writes in a tree, in commit order.
 type Writes = Vec<u64>;
@@ -36,27 +36,30 @@ fn writes(tree: &DataTree) -> Writes {
 }
 
 fn writes_through(tree: &DataTree, last: Zxid) -> Writes {
-    let found = tree.in_slots(0, u32::MAX).0.filter_map(|number| {
+    let entries = tree.in_slots(0, u32::MAX).0.filter_map(|number| {
         let write = u64::from_be_bytes(tree.data(number)?.try_into().ok()?);
         Some((tree.node(number).stat.czxid, write))
     });
-    let mut found = Vec::from_iter(found.filter(|(czxid, _)| *czxid <= last.0));
-    found.sort_unstable();
-    found.into_iter().map(|(_, write)| write).collect()
+    let mut entries = Vec::from_iter(entries.filter(|(czxid, _)| *czxid <= last.0));
+    entries.sort_unstable();
+    entries.into_iter().map(|(_, write)| write).collect()
 }
 
 impl World {
     fn served_tree(&self, server: usize) -> Option<&DataTree> {
         let state = &self.servers[server];
-        let replica =
-            state.replica.as_ref().filter(|_| state.serving && self.plan.is_witnessed())?;
-        Some(replica.tree())
+        if !state.serving || !self.plan.is_witnessed() {
+            return None;
+        }
+        state.replica.as_ref().map(|replica| replica.tree())
     }
 
     pub(in crate::sim) fn witness_if_due(&mut self) {
         if self.now_ms >= self.operator.witness.looks_at_ms {
             self.operator.witness.looks_at_ms = self.now_ms + LOOK_MS;
-            (0..self.servers.len()).for_each(|server| self.i32_one_history_is_served(server));
+            for server in 0..self.servers.len() {
+                self.i32_one_history_is_served(server);
+            }
         }
     }
 
@@ -64,7 +67,11 @@ impl World {
     /// the writes in the other.
     pub(in crate::sim) fn i32_one_history_is_served(&mut self, server: usize) {
         let is_member = self.servers[server].disk.stored.list.is_some();
-        let Some(own) = self.served_tree(server).filter(|_| is_member).map(writes) else { return };
+        if !is_member {
+            return;
+        }
+        let Some(own) = self.served_tree(server).map(writes) else { return };
+
         self.i33_what_was_served_stays(server, &own);
         let served = &mut self.operator.witness.served;
         if own.starts_with(served) {
@@ -78,8 +85,8 @@ impl World {
     /// Invariant 33: a server never loses writes that it has served, unless the operator replaces
     /// its disk.
     fn i33_what_was_served_stays(&self, server: usize, own: &Writes) {
-        if let Some(promised) =
-            self.operator.witness.promised.get(&server).filter(|it| !own.starts_with(it))
+        if let Some(promised) = self.operator.witness.promised.get(&server)
+            && !own.starts_with(promised)
         {
             let text = format!("S{} has {own:?} after {promised:?}", server + 1);
             self.fail(broken("i33_what_was_served_stays", text));
@@ -91,7 +98,9 @@ impl World {
         // Unlike a real shutdown, a simulated shutdown does not wait for the disk.
         let durable = self.servers[server].disk.durable_last();
         let own = self.served_tree(server).map(|tree| writes_through(tree, durable));
-        self.operator.witness.promised.extend(own.map(|own| (server, own)));
+        if let Some(own) = own {
+            self.operator.witness.promised.insert(server, own);
+        }
     }
 
     pub(super) fn release_promise(&mut self, server: usize) {
@@ -125,23 +134,28 @@ impl World {
         }
         if self.operator.witness.falsified == Some((server, true)) {
             self.operator.witness.falsified = Some((server, false));
-            tree.set_data("/", Some(FALSE), 1, Zxid::ZERO, 0).expect("the root exists");
+            tree.set_data("/", Some(CORRUPTION_MARKER), 1, Zxid::ZERO, 0).expect("the root exists");
         }
     }
 
     pub(super) fn has_false_tree(&self, server: usize) -> bool {
         let tree = self.servers[server].replica.as_ref().map(|replica| replica.tree());
-        tree.is_some_and(|tree| tree.find("/").and_then(|root| tree.data(root)) == Some(FALSE))
+        tree.is_some_and(|tree| {
+            tree.find("/").and_then(|root| tree.data(root)) == Some(CORRUPTION_MARKER)
+        })
     }
 
     /// Invariant 34: a correct tree is never discarded in favor of a single server's corrupted
     /// tree.
     pub(in crate::sim) fn witness_log(&mut self, server: usize, line: &str) {
         if self.plan.story == Story::FalseTree {
-            let is_false = self.has_false_tree(server);
+            let is_corrupted = self.has_false_tree(server);
             let sends_database = line.contains("syncing server=") && line.contains("by=SNAP");
-            self.operator.witness.has_spread |= is_false && sends_database;
-            if line.starts_with("repair: begun") && !is_false && !self.operator.witness.has_spread {
+            self.operator.witness.has_spread |= is_corrupted && sends_database;
+            if line.starts_with("repair: begun")
+                && !is_corrupted
+                && !self.operator.witness.has_spread
+            {
                 let text = format!("S{} gives up a right tree", server + 1);
                 self.fail(broken("i34_repairs_need_a_quorum", text));
             }
@@ -152,11 +166,11 @@ impl World {
     /// which case no repair is guaranteed.
     pub(in crate::sim) fn await_repair(&mut self) -> bool {
         let all = 0..self.servers.len();
-        let is_right = |it: &World| {
-            all.clone().all(|server| it.is_healthy(server) && !it.has_false_tree(server))
+        let all_correct = |world: &World| {
+            all.clone().all(|server| world.is_healthy(server) && !world.has_false_tree(server))
         };
-        let is_repaired =
-            self.pass_until(90_000, |it| is_right(it) || it.operator.witness.has_spread);
+        let is_repaired = self
+            .pass_until(90_000, |world| all_correct(world) || world.operator.witness.has_spread);
         if !is_repaired {
             self.fail(broken(
                 "i36_a_false_tree_is_repaired",
