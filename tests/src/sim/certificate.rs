@@ -104,7 +104,7 @@ impl World {
         let proposed = &self.monitor.proposed;
         let txns = self.monitor.chain.iter().map(|zxid| {
             let proposal = &proposed[zxid];
-            let txn = Txn::decode(&proposal.txn).expect("what was served decodes");
+            let txn = Txn::decode(&proposal.txn).expect("served transactions are valid");
             let header = txn.header;
             let kind = match &txn.body {
                 Body::CreateSession(ENDING_TIMEOUT_MS) => Kind::Ending,

@@ -62,7 +62,7 @@ impl World {
         let is_refused = |name| !(self.probed_ends.contains(&from) && is_of_server(name));
         if self.strangers.get(&from).is_some_and(is_refused) {
             let bytes = bytes.len();
-            let text = format!("S{} sends {bytes} bytes to a stranger", from.server + 1);
+            let text = format!("S{} sent {bytes} bytes to an untrusted peer", from.server + 1);
             self.fail(broken("i31_strangers_hear_nothing", text));
         }
     }

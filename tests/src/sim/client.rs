@@ -372,7 +372,7 @@ impl Client {
                 Taken::Close => return Ok(Taken::Close),
             }
         }
-        if bytes.is_empty() { Ok(action) } else { Err("half a frame".to_owned()) }
+        if bytes.is_empty() { Ok(action) } else { Err("received an incomplete frame".to_owned()) }
     }
 
     fn take_frame(&mut self, body: &[u8], record: &mut Recorder) -> Result<Taken, String> {
@@ -384,7 +384,7 @@ impl Client {
         match header.xid {
             xid::NOTIFICATION => self.told(&header, &mut reader, record)?,
             number if self.mirror.as_ref().is_some_and(|mirror| mirror.asked == Some(number)) => {
-                let mirror = self.mirror.as_mut().expect("it asked");
+                let mirror = self.mirror.as_mut().expect("the match guard found a mirror");
                 mirror.arm(header.zxid.0);
                 self.last_zxid = self.last_zxid.max(header.zxid.0);
             }
@@ -405,7 +405,7 @@ impl Client {
         let response = ConnectResponse::decode(reader).map_err(|error| error.to_string())?;
         if response.session_id == 0 {
             if self.session == 0 {
-                return Err("a new session is refused by an answer".to_owned());
+                return Err("the server reported a new session as expired".to_owned());
             }
             self.expired += 1;
             // A local session is unknown to other servers, so a refusal does not prove expiry.
@@ -419,12 +419,12 @@ impl Client {
         if self.session != 0 && response.session_id != self.session {
             let asked = self.session;
             let given = response.session_id;
-            return Err(format!("session {asked:#x} was answered as {given:#x}"));
+            return Err(format!("asked to resume session {asked:#x} but got {given:#x}"));
         }
 
         self.limited = response.read_only == Some(true);
         if self.limited && !self.reads_only {
-            return Err("it is served by who only reads, and did not ask for that".to_owned());
+            return Err("a read-only server accepted a client that needs to write".to_owned());
         }
         self.shared |= !self.locally && !self.limited;
         if self.limited {
@@ -452,7 +452,7 @@ impl Client {
             event::DATA_CHANGED => (Touch::Data, &[Left::Data, Left::Exists]),
             event::DELETED => (Touch::Deleted, &[Left::Data, Left::Exists, Left::Children]),
             event::CHILDREN_CHANGED => (Touch::Children, &[Left::Children]),
-            kind => return Err(format!("a watch event of kind {kind}")),
+            kind => return Err(format!("unknown watch event type {kind}")),
         };
 
         let mut watched = false;
@@ -479,9 +479,12 @@ impl Client {
         reader: &mut Reader<'_>,
         record: &mut Recorder,
     ) -> Result<Taken, String> {
-        let pending = self.asked.pop_front().ok_or("an answer to nothing")?;
+        let pending = self.asked.pop_front().ok_or("received a reply with no request pending")?;
         if header.xid != pending.xid {
-            return Err(format!("answer {} where {} is due", header.xid, pending.xid));
+            return Err(format!(
+                "received a reply with xid {}, expected {}",
+                header.xid, pending.xid
+            ));
         }
 
         self.answered += 1;
@@ -491,7 +494,10 @@ impl Client {
         let reads =
             pending.request.read_path().is_some() || matches!(pending.request, Request::Close);
         if self.limited && !reads && reply != Reply::Failed(Code::NOT_READ_ONLY) {
-            return Err(format!("{:?} is answered {reply:?} by who only reads", pending.request));
+            return Err(format!(
+                "a read-only server answered {:?} with {reply:?}",
+                pending.request
+            ));
         }
 
         if header.zxid.0 > 0 {

@@ -148,7 +148,10 @@ impl Disk {
 
     /// Appends a record, which becomes durable with the next sync.
     pub fn append(&mut self, zxid: Zxid, txn: Rc<[u8]>) {
-        assert!(self.unpublished_from().is_none(), "{zxid} is appended behind a received database");
+        assert!(
+            self.unpublished_from().is_none(),
+            "{zxid} was appended before the received snapshot was durable"
+        );
         let watermark =
             self.durable.checked_sub(1).map_or(Zxid::ZERO, |index| self.log[index].zxid);
         self.log.push(Logged { zxid, txn, watermark });
@@ -272,7 +275,7 @@ impl Disk {
         let cut = if let Work::Reload(cut) = &work { *cut } else { None };
         self.take_effect(work);
         Some(done.unwrap_or_else(|| {
-            let loaded = self.load(config).expect("what was written a moment ago is read");
+            let loaded = self.load(config).expect("the data that was just written is valid");
             Done::Reloaded(Box::new(loaded), cut)
         }))
     }
@@ -418,7 +421,7 @@ impl Disk {
 
     /// Purges the records that the newest snapshot covers. No job may be in progress.
     pub fn purge(&mut self) {
-        assert!(self.work.is_empty() && self.writing.is_none(), "a disk that works is purged");
+        assert!(self.work.is_empty() && self.writing.is_none(), "cannot purge a busy disk");
         let Some(mut saved) = self.snapshots.pop() else { return };
         let covered = self.log.partition_point(|logged| logged.zxid <= saved.zxid);
         self.log.drain(..covered.max(saved.log_from));

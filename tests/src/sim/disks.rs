@@ -20,7 +20,7 @@ impl World {
                 let operations = if self.rng.one_in(3) { &Errand::ALL[..] } else { &[operation] };
                 let for_ms = if self.rng.one_in(2) { 0 } else { self.rng.below(5_000) as i64 };
                 self.note(|| {
-                    format!("S{} disk will refuse {operations:?} for {for_ms}", server + 1)
+                    format!("S{} disk will fail {operations:?} for {for_ms} ms", server + 1)
                 });
                 self.servers[server].disk.refuse(Refusal::new(name, operations, for_ms));
             }
@@ -47,7 +47,7 @@ impl World {
         }
         let for_ms = HANG_MS_MIN + self.rng.below((HANG_MS_MAX - HANG_MS_MIN) as usize) as i64;
         self.servers[server].disk_hangs_until_ms = self.now_ms + for_ms;
-        self.note(|| format!("S{} disk hangs for {for_ms}", server + 1));
+        self.note(|| format!("S{} disk hangs for {for_ms} ms", server + 1));
     }
 
     /// Returns whether a disk is hanging. The fault is counted when the disk resumes.
@@ -81,7 +81,9 @@ impl World {
         match disk.damaged_cut(&mut self.rng) {
             None => {}
             Some(Ok(damage)) => {
-                self.note(|| format!("S{} log is damaged {damage:?} its cut", server + 1));
+                self.note(|| {
+                    format!("S{} log is damaged {damage:?} the truncation point", server + 1)
+                });
                 self.counts.count(Fault::DamagedCut.name());
                 if damage == Damage::Below {
                     self.counts.count("cut refused");
@@ -93,7 +95,7 @@ impl World {
 
         let disk = &mut self.servers[server].disk;
         let (refused, first) = disk.refuse_due(self.now_ms, &mut self.rng)?;
-        self.note(|| format!("S{} disk refuses: {refused:?}", server + 1));
+        self.note(|| format!("S{} disk operation failed: {refused:?}", server + 1));
         if let Some(name) = first {
             self.counts.count(name);
         }

@@ -133,7 +133,7 @@ impl World {
     fn jump_clock_at_random(&mut self, server: usize) {
         let ms = self.rng.below(7_200_000) as i64 - 3_600_000;
         self.jump_clock(server, ms);
-        self.note(|| format!("S{} clock jumps by {ms}", server + 1));
+        self.note(|| format!("S{} clock jumps by {ms} ms", server + 1));
     }
 
     /// Makes a client drop its connection without the server noticing. Held clients are preferred.
@@ -152,7 +152,7 @@ impl World {
         // Never shorten a running pause: the packets held until its end would be overtaken.
         let until_ms = &mut self.servers[server].paused_until_ms;
         *until_ms = (self.now_ms + for_ms).max(*until_ms);
-        self.note(|| format!("S{} pauses for {for_ms}", server + 1));
+        self.note(|| format!("S{} pauses for {for_ms} ms", server + 1));
     }
 
     pub(super) fn newest_leader(&self) -> Option<usize> {
@@ -175,7 +175,7 @@ impl World {
             }
         }
         let cut = self.net.cut.len();
-        self.note(|| format!("{cut} directions are cut"));
+        self.note(|| format!("{cut} link directions are blocked"));
     }
 
     fn full_disk(&mut self, server: usize) {
@@ -184,7 +184,7 @@ impl World {
         }
         let for_ms = 1 + self.rng.below(3_000) as i64;
         self.servers[server].disk_full_until_ms = self.now_ms + for_ms;
-        self.note(|| format!("S{} disk is full for {for_ms}", server + 1));
+        self.note(|| format!("S{} disk is full for {for_ms} ms", server + 1));
         self.step(server, Event::DiskSpace { available: false });
     }
 
@@ -266,7 +266,7 @@ impl World {
             }
         }
         let cut = self.net.cut.len();
-        self.note(|| format!("{}: {cut} directions are cut", fault.name()));
+        self.note(|| format!("{}: {cut} link directions are blocked", fault.name()));
     }
 
     /// Makes a server's port silently drop new connections until the network heals.

@@ -95,7 +95,10 @@ impl Holds {
             if let Some(Opened { at_ms, .. }) =
                 later.find(|opened| opened.at_ms < pause.joined_ms && opened.epoch <= epoch)
             {
-                let text = format!("S{}: {session:#x} has moved at {at_ms}", server + 1);
+                let text = format!(
+                    "S{} released session {session:#x}, which moved at {at_ms} ms",
+                    server + 1
+                );
                 return Err(broken("i40_moved_clients_are_not_released", text));
             }
         }
@@ -166,7 +169,7 @@ impl World {
             for _ in pause.conns.keys() {
                 self.counts.count(HOLD_EVENTS[0]);
             }
-            let pause = holds.pauses.remove(&server).expect("it was found just now");
+            let pause = holds.pauses.remove(&server).expect("the pause was looked up above");
             let resent = std::mem::take(&mut replica.measures().counts.writes_sent_again);
             for _ in 0..resent {
                 self.counts.count(HOLD_EVENTS[1]);
@@ -190,7 +193,10 @@ impl World {
         {
             return Ok(());
         }
-        Err(broken("i37_held_clients_get_nothing", format!("S{} does not serve", server + 1)))
+        Err(broken(
+            "i37_held_clients_get_nothing",
+            format!("S{} sent data to a client while not serving", server + 1),
+        ))
     }
 
     /// Invariant 38: a hold lasts no longer than `agent.holdMs` or a third of the session timeout.

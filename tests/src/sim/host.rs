@@ -29,7 +29,7 @@ impl World {
         state.restart_at_ms = None;
         state.paused_until_ms = 0;
         state.dies_behind = None;
-        let ensemble = state.config.ensemble.as_mut().expect("it is in an ensemble");
+        let ensemble = state.config.ensemble.as_mut().expect("the server is in an ensemble");
         if !ensemble.members.servers.contains_key(&ensemble.me) {
             // A server rejects a membership that omits it, so the operator adds the missing line.
             let newest = self.monitor.newest_members();
@@ -41,7 +41,7 @@ impl World {
         let (mut config, recovered) = match self.boot(server) {
             Ok(booted) => booted,
             Err(reason) => {
-                self.note(|| format!("S{} does not start: {reason}", server + 1));
+                self.note(|| format!("S{} failed to start: {reason}", server + 1));
                 self.counts.count("start refused");
                 self.lose_clients(server);
                 self.undo_change(server);
@@ -71,7 +71,7 @@ impl World {
             return;
         }
 
-        self.note(|| format!("S{} ends, {loss:?}", server + 1));
+        self.note(|| format!("S{} exits, {loss:?}", server + 1));
         let state = &mut self.servers[server];
         state.serving = false;
         state.due_ms = i64::MAX;
@@ -244,7 +244,7 @@ impl World {
             self.hold(self.i42_files_stay_behind_the_log(server, "the floor", provenance.floor));
         }
         let Server { config, disk, .. } = &mut self.servers[server];
-        let member = config.ensemble.as_mut().expect("it is in an ensemble");
+        let member = config.ensemble.as_mut().expect("the server is in an ensemble");
         match effect.clone() {
             Effect::MembersProposed { members } => member.proposed = Some(*members),
             Effect::SaveCluster { cluster } => member.cluster = cluster,
@@ -264,7 +264,7 @@ impl World {
         }
         let ensemble = self.servers[server].config.ensemble.as_mut();
         if kept {
-            ensemble.expect("it is in an ensemble").members = members.clone();
+            ensemble.expect("the server is in an ensemble").members = members.clone();
         }
     }
 
@@ -326,7 +326,7 @@ impl World {
                     self.net.send(&mut self.rng, self.now_ms, true, other, Packet::RemoteClosed);
                 }
             }
-            other => unreachable!("{other:?} is not the network's"),
+            other => unreachable!("{other:?} is not a network effect"),
         }
     }
 
@@ -366,7 +366,7 @@ impl World {
                 let disk = &mut self.servers[server].disk;
                 disk.snapshot_piece(&bytes[piece.clone()], *last, done_ms);
             }
-            other => unreachable!("{other:?} is not the disk's"),
+            other => unreachable!("{other:?} is not a disk effect"),
         }
     }
 

@@ -92,7 +92,8 @@ impl World {
     pub(super) fn i39_answered_sessions_live(&self) -> Held {
         let mut ending = BTreeSet::new();
         for proposed in self.monitor.chain.iter().map(|zxid| &self.monitor.proposed[zxid]) {
-            let Txn { header, body, .. } = Txn::decode(&proposed.txn).expect("it was served");
+            let Txn { header, body, .. } =
+                Txn::decode(&proposed.txn).expect("served transactions are valid");
             let ends =
                 matches!(body, Body::CloseSession(_) | Body::CreateSession(ENDING_TIMEOUT_MS));
             // No client uses the xid 0.
@@ -102,7 +103,7 @@ impl World {
                 && proposed.at_ms < *trusted_ms
             {
                 let text = format!(
-                    "{:#x} expires at {}, and S{} made its client trust it until {trusted_ms}",
+                    "{:#x} expired at {}, but a response from S{} guaranteed it until {trusted_ms}",
                     header.session,
                     proposed.at_ms,
                     server + 1

@@ -57,15 +57,15 @@ impl Mirror {
     /// Fails if this watch could not have produced the event.
     pub fn told(&mut self, zxid: i64, touch: Touch, path: String) -> Result<(), String> {
         if touch == Touch::Children {
-            return Err(format!("a recursive watch hears of the children of {path}"));
+            return Err(format!("a recursive watch received a child event for {path}"));
         }
         if zxid <= 0 {
-            return Err(format!("an event at {path} without a zxid"));
+            return Err(format!("the event for {path} has no zxid"));
         }
         match self.stretches.last_mut() {
             Some(stretch) if self.live => stretch.events.push((zxid, touch, path)),
             // The server has not confirmed the watch yet.
-            _ => return Err(format!("an event at {path} before the watch stands")),
+            _ => return Err(format!("received an event for {path} before the watch was set")),
         }
         Ok(())
     }
@@ -101,13 +101,13 @@ impl Mirror {
             received.sort_unstable();
             let extra = received.iter().find(|event| expected.binary_search(event).is_err());
             if let Some(extra) = extra {
-                return Err(format!("nothing happened that says {extra:?}"));
+                return Err(format!("event {extra:?} does not match any change"));
             }
             let missing = expected
                 .iter()
                 .find(|event| event.0 < *last && received.binary_search(event).is_err());
             if let Some(missing) = missing {
-                return Err(format!("{missing:?} was not told"));
+                return Err(format!("event {missing:?} was never delivered"));
             }
         }
         Ok(count)

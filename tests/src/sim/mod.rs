@@ -114,7 +114,7 @@ struct Server {
 
 impl Server {
     fn member(&mut self) -> &mut EnsembleConfig {
-        self.config.ensemble.as_mut().expect("it is in an ensemble")
+        self.config.ensemble.as_mut().expect("the server is in an ensemble")
     }
 }
 
@@ -179,7 +179,7 @@ pub fn members(plan: &Plan) -> Members {
             sids.chunks(2).enumerate().map(|(n, sids)| format!("group.{n}={}", sids.join(":"))),
         );
     }
-    Members::parse(&lines.join("\n")).expect("the lines are right")
+    Members::parse(&lines.join("\n")).expect("the server lines are valid")
 }
 
 /// Returns the membership that a joining server is configured with: the members plus itself. Every
@@ -190,7 +190,7 @@ fn list_of_joiner(members: &Members, server: usize) -> Members {
     let mut lines: Vec<String> = lines.map(str::to_owned).collect();
     let has_other_voter = members.voters().any(|sid| sid != server as i64 + 1);
     lines.push(line(server, has_other_voter && server.is_multiple_of(2)));
-    Members::parse(&lines.join("\n")).expect("the lines are right")
+    Members::parse(&lines.join("\n")).expect("the server lines are valid")
 }
 
 fn config(plan: &Plan, server: usize, seed: u64) -> Config {

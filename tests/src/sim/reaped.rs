@@ -45,16 +45,17 @@ impl Doom {
                 let node = self.nodes.remove(path.as_ref());
                 if op == Op::DELETE_CONTAINER {
                     self.reaped += 1;
-                    let node = node.ok_or(format!("{path} is nothing that may go by itself"))?;
+                    let node = node
+                        .ok_or(format!("{path} was reaped but is not a container or TTL znode"))?;
                     let age_ms = time_ms - node.changed_ms;
                     if node.ttl_ms.is_some_and(|ttl_ms| age_ms <= ttl_ms) {
-                        return Err(format!("{path} goes at the age of {age_ms} ms"));
+                        return Err(format!("{path} was reaped after only {age_ms} ms"));
                     }
                     let prefix = format!("{path}/");
                     let child = self.nodes.range(prefix.clone()..).next();
                     if let Some((child, _)) = child.filter(|(child, _)| child.starts_with(&prefix))
                     {
-                        return Err(format!("{path} goes before {child}"));
+                        return Err(format!("{path} was reaped before its child {child}"));
                     }
                 }
             }
@@ -75,7 +76,8 @@ impl World {
     pub(super) fn what_goes_by_itself(&mut self) -> Held {
         let mut checker = Doom::default();
         for zxid in &self.monitor.chain {
-            let txn = Txn::decode(&self.monitor.proposed[zxid].txn).expect("it was served");
+            let txn = Txn::decode(&self.monitor.proposed[zxid].txn)
+                .expect("served transactions are valid");
             let result = checker.take(txn.header.op, &txn.body, txn.header.time_ms);
             result.map_err(|text| broken("i26_client_promises", format!("{text}, at {zxid}")))?;
         }

@@ -34,14 +34,14 @@ pub(super) fn repair_outlasts_an_old_acknowledgement() {
         let link = stage.vote_link(2);
         let heard = notification::decode(1, &stage.bytes_to(link)[4..]).expect("a notification");
         let expected = if has_received_it { acknowledged } else { Zxid::NONE };
-        assert_eq!(heard.vote.zxid, expected, "it votes");
+        assert_eq!(heard.vote.zxid, expected, "wrong vote after the repair");
     }
 }
 
 /// Returns the bytes that a leader with the given log sends after SNAP.
 fn database_of(epochs: Epochs, log: &[(Zxid, Vec<u8>)]) -> Vec<u8> {
     let leader = Stage::with_log(3, 3, epochs, log);
-    let config = leader.replica.as_ref().expect("it runs").config();
+    let config = leader.replica.as_ref().expect("the server is running").config();
     let mut tree = leader.disk.load(config).expect("its log is valid").tree;
     let mut stream = Vec::new();
     tree.wire_begin(&[], &mut stream);

@@ -160,7 +160,7 @@ impl World {
 
         let serving: Vec<bool> = self.servers.iter().map(|server| server.serving).collect();
         let answered: Vec<u64> = self.clients.iter().map(|client| client.answered).collect();
-        let text = format!("serving {serving:?}, answered {answered:?} of {before:?}");
+        let text = format!("serving: {serving:?}, replies: {answered:?}, previously {before:?}");
         Err(broken("i27_everything_comes_together", text))
     }
 
@@ -178,7 +178,8 @@ impl World {
             let Some(since_ms) = client.waits_since_ms() else { continue };
             let ms = self.now_ms - since_ms.max(whole_ms);
             if ms > ANSWER_MS {
-                let text = format!("client {} at {:?} waits for {ms} ms", client.number, client.at);
+                let text =
+                    format!("client {} at {:?} has waited for {ms} ms", client.number, client.at);
                 return Err(broken("i29_every_request_ends", text));
             }
         }
@@ -231,17 +232,20 @@ impl World {
     fn compare(&self) -> Held {
         let zxids = self.last_zxids();
         if !self.ends_are_equal() {
-            return Err(broken("i07_equal_trees", format!("the ends differ: {zxids:?}")));
+            return Err(broken(
+                "i07_equal_trees",
+                format!("the servers ended at different zxids: {zxids:?}"),
+            ));
         }
         if self.has_ending_session() {
             return Err(broken(
                 "i25_sessions_own_ephemerals",
-                "a session never finishes ending".into(),
+                "a session never finished closing".into(),
             ));
         }
 
         let mut states = self.servers.iter().map(|server| {
-            let replica = server.replica.as_ref().expect("all are up");
+            let replica = server.replica.as_ref().expect("all servers are running");
             (replica.tree().digest(), replica.sessions().collect::<Vec<_>>())
         });
         let first = states.next().expect("there is a server");

@@ -26,7 +26,7 @@ pub const SCENARIOS: &[(fn(), Bug, &str)] = &[
     (two_unreachable_servers_are_skipped, Bug::UnreachableWins, "no other leader"),
     (newest_server_is_not_skipped, Bug::UnreachableWins, "the cause is not logged"),
     (minority_leader_joins_the_real_one, Bug::MinorityLeaderWaits, "still waiting"),
-    (repairs::repair_outlasts_an_old_acknowledgement, Bug::RepairEndsEarly, "it votes"),
+    (repairs::repair_outlasts_an_old_acknowledgement, Bug::RepairEndsEarly, "wrong vote"),
     (World::exact_copy_outlasts_its_original, Bug::CopyTrusted, "i45_"),
     (World::members_restart_beside_an_exact_copy, Bug::CopyTrusted, "i45_"),
     (World::quorum_outvotes_a_wrong_leader, Bug::LeaderAlwaysRight, "i34_"),

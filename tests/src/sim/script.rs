@@ -66,7 +66,7 @@ impl World {
         };
         assert!(
             self.pass_until(PATIENCE_MS, all_serving),
-            "they do not serve: {:?}",
+            "not all servers are serving: {:?}",
             self.trace.back()
         );
     }
@@ -82,8 +82,11 @@ impl World {
             let leader = all.filter_map(|(number, server)| Some((leads(server)?, number))).max();
             leader.filter(|(epoch, _)| *epoch == world.monitor.newest_epoch())
         };
-        assert!(self.pass_until(PATIENCE_MS, |world| find_leader(world).is_some()), "nobody leads");
-        find_leader(self).expect("looked at just now").1
+        assert!(
+            self.pass_until(PATIENCE_MS, |world| find_leader(world).is_some()),
+            "no leader was elected"
+        );
+        find_leader(self).expect("the wait above found a leader").1
     }
 
     /// Sends a reconfig request without waiting for the reply. `joining` contains `server.N` lines,
@@ -102,7 +105,7 @@ impl World {
         assert!(self.servers[server].replica.is_none(), "S{} is not down", server + 1);
         let plan = Plan { voters, ..self.plan.clone() };
         let ensemble = self.servers[server].config.ensemble.as_mut();
-        ensemble.expect("it is in an ensemble").members = super::members(&plan);
+        ensemble.expect("the server is in an ensemble").members = super::members(&plan);
     }
 
     /// Returns the indexes of the followers in ascending order.
@@ -172,7 +175,11 @@ impl World {
             self.stop(server, loss);
             self.servers[server].disk.purge();
             let saved = self.servers[server].disk.snapshot();
-            assert!(saved > Some(lacks), "S{} keeps all above {lacks}: {saved:?}", server + 1);
+            assert!(
+                saved > Some(lacks),
+                "S{} has no snapshot after {lacks}: {saved:?}",
+                server + 1
+            );
             self.restart(server);
         }
         self.leader();
@@ -263,7 +270,7 @@ impl World {
                 return;
             }
         }
-        panic!("client {client} gets no session at S{}", server + 1);
+        panic!("client {client} could not establish a session on S{}", server + 1);
     }
 
     /// Sends a request without waiting for the reply.
@@ -311,7 +318,7 @@ impl World {
     pub fn fill(&mut self, client: usize, name: &str, count: usize) {
         for number in 0..count {
             self.create(client, &format!("/{name}{number}"), 0);
-            assert!(self.answered(client), "/{name}{number} is not answered");
+            assert!(self.answered(client), "no reply to the creation of /{name}{number}");
         }
     }
 

@@ -54,7 +54,7 @@ pub fn create_txn(zxid: Zxid, path: &str, digest: Option<u64>) -> Vec<u8> {
     if let Some(digest) = digest {
         zk_core::txn::encode_digest(&mut out, digest);
     }
-    assert!(Txn::decode(&out).is_ok(), "the script's own txn decodes");
+    assert!(Txn::decode(&out).is_ok(), "the script encoded an invalid transaction");
     out
 }
 
@@ -99,7 +99,7 @@ impl Stage {
 
     /// Starts the server from the data on its disk.
     pub fn start(&mut self) {
-        let recovered = self.disk.load(&self.config).expect("it starts");
+        let recovered = self.disk.load(&self.config).expect("the data on disk is valid");
         self.replica = Some(Replica::new(self.config.clone(), recovered, self.now));
         self.step(Event::Tick);
     }
@@ -107,7 +107,7 @@ impl Stage {
     /// Simulates a power loss and starts the server again.
     pub fn restart(&mut self) {
         self.replica = None;
-        self.disk.crash(Loss::Power, &mut Rng::new(1)).expect("what is durable is found");
+        self.disk.crash(Loss::Power, &mut Rng::new(1)).expect("recovery finds all durable records");
         self.sent.clear();
         self.dialed.clear();
         self.serves = false;
@@ -124,7 +124,7 @@ impl Stage {
 
     /// Gives the server one event and carries out its effects.
     pub fn step(&mut self, event: Event<'_>) {
-        let replica = self.replica.as_mut().expect("it runs");
+        let replica = self.replica.as_mut().expect("the server is running");
         let mut effects = std::mem::take(&mut self.effects);
         replica.step(self.now, event, &mut effects);
         for effect in &effects.list {
@@ -150,7 +150,9 @@ impl Stage {
         match effect {
             Effect::Dial { peer, addresses, port } => {
                 let host = addresses.first().and_then(|(host, _)| host.strip_prefix("host"));
-                let sid = host.and_then(|number| number.parse().ok()).expect("a host of the plan");
+                let sid = host
+                    .and_then(|number| number.parse().ok())
+                    .expect("simulated hosts are named hostN");
                 self.dialed.push_back((*peer, sid, *port));
             }
             Effect::SendPeer { peer, bytes: range } => {
@@ -174,7 +176,7 @@ impl Stage {
     pub fn pass(&mut self, ms: i64) {
         let until_ms = self.now.mono_ms + ms;
         while self.now.mono_ms < until_ms {
-            let due_ms = self.replica.as_ref().expect("it runs").deadline(self.now);
+            let due_ms = self.replica.as_ref().expect("the server is running").deadline(self.now);
             let next_ms = due_ms.clamp(self.now.mono_ms + 1, until_ms);
             self.now.wall_ms += next_ms - self.now.mono_ms;
             self.now.mono_ms = next_ms;
@@ -282,7 +284,7 @@ impl Stage {
             return peer;
         }
         let call = self.take_call(sid, Port::Election);
-        call.expect("who has the larger id calls")
+        call.expect("the server with the higher ID opens the connection")
     }
 
     /// Encodes a notification in the current format. The older formats are prefixes of it.
@@ -315,7 +317,7 @@ impl Stage {
         }
 
         self.pass(300);
-        let leader = self.take_call(3, Port::Quorum).expect("it follows");
+        let leader = self.take_call(3, Port::Quorum).expect("the server connects to its leader");
         assert_eq!(self.heard(leader)[0].0, kind::FOLLOWERINFO);
         let base = Zxid::new(epoch as i32, 0);
         self.say(leader, kind::LEADERINFO, base, Some(&PROTOCOL.to_be_bytes()));

@@ -31,7 +31,7 @@ impl Disk {
     /// # Panics
     /// Panics if the disk cannot be loaded.
     pub fn recovered(&self, config: &Config, epoch: i64) -> Disk {
-        let mut tree = self.load(config).expect("it is not damaged").tree;
+        let mut tree = self.load(config).expect("the source disk is intact").tree;
         let zxid = first_zxid(epoch);
         tree.applied(zxid);
 

@@ -57,7 +57,7 @@ impl Disk {
             count += 1;
             match expected {
                 Some(logged) if logged.zxid == zxid && *logged.txn == *txn => Ok(()),
-                _ => Err(format!("{zxid} was never written there")),
+                _ => Err(format!("recovered {zxid} at a position where it was never written")),
             }
         });
         outcome.map(|_| count).map_err(|error| error.to_string())
@@ -90,10 +90,11 @@ impl Disk {
         }
 
         let durable = self.durable - from;
-        let recovered =
-            self.scan(from, bytes, None).map_err(|error| format!("a start is refused: {error}"))?;
+        let recovered = self
+            .scan(from, bytes, None)
+            .map_err(|error| format!("recovery failed after a power loss: {error}"))?;
         if recovered < durable {
-            return Err(format!("{recovered} of {durable} durable records are found"));
+            return Err(format!("recovered only {recovered} of {durable} durable records"));
         }
         self.log.truncate(from + recovered);
         Ok(())
@@ -118,9 +119,9 @@ impl Disk {
         Some(match self.scan(from, bytes, None) {
             Err(_) => Ok(()),
             Ok(recovered) if recovered == total => Ok(()),
-            Ok(recovered) => {
-                Err(format!("bit {bit}: {recovered} of {total} records, and nothing is said"))
-            }
+            Ok(recovered) => Err(format!(
+                "undetected flip of bit {bit}: recovered {recovered} of {total} records"
+            )),
         })
     }
 
@@ -181,7 +182,9 @@ impl Disk {
             Ok(recovered) if recovered == retained => Ok(Damage::Above),
             other => {
                 let side = if below { "below" } else { "above" };
-                Err(format!("bit {bit} {side} a cut to {cut}: {other:?}, {retained} records stay"))
+                Err(format!(
+                    "flipped bit {bit} {side} {cut}: got {other:?}, expected {retained} records"
+                ))
             }
         })
     }

@@ -24,7 +24,8 @@ impl Monitor {
         self.servers[server].epochs = epochs;
         let decreased = epochs.accepted < previous.accepted || epochs.current < previous.current;
         if decreased || epochs.current > epochs.accepted {
-            let text = format!("{}: {epochs:?} behind {previous:?}", name(server));
+            let text =
+                format!("{}: invalid epoch change from {previous:?} to {epochs:?}", name(server));
             return Err(broken("i01_epochs_never_decrease", text));
         }
         Ok(())
@@ -40,7 +41,7 @@ impl Monitor {
     ) -> Result<Shared, Broken> {
         if let Some(known) = self.proposed.get(&zxid) {
             if *known.txn != *txn {
-                let text = format!("{zxid} has two contents");
+                let text = format!("{zxid} identifies two different transactions");
                 return Err(broken("i03_one_content", text));
             }
             return Ok(Shared { txn: known.txn.clone(), fresh: None });
@@ -84,14 +85,20 @@ impl Monitor {
         let violation = |text: String| broken("i18_configurations_go_forward", text);
         let active_version = self.servers[server].version;
         if before > active_version {
-            let text = format!("{}: {zxid} behind {before:#x}, {active_version:#x}", name(server));
+            let text = format!(
+                "{}: reconfig {zxid} follows {before:#x}, but {active_version:#x} is still active",
+                name(server)
+            );
             return Err(violation(text));
         }
 
         let text = std::str::from_utf8(text).map_err(|error| violation(error.to_string()))?;
         let members = Members::parse(text).map_err(|error| violation(error.to_string()))?;
         if members.version != zxid.0 {
-            return Err(violation(format!("{zxid} makes version {:#x}", members.version)));
+            return Err(violation(format!(
+                "reconfig {zxid} has the wrong version {:#x}",
+                members.version
+            )));
         }
         self.configs.insert(zxid.0, members);
         Ok(zxid.0)
@@ -102,7 +109,7 @@ impl Monitor {
         let last = self.counters.entry(zxid.epoch()).or_insert(0);
         let counter = zxid.counter();
         if counter != *last + 1 || counter == u32::MAX {
-            let text = format!("{zxid} is proposed behind counter {last:#x}");
+            let text = format!("{zxid} was proposed after counter {last:#x}");
             return Err(broken("i04_counters_have_no_gap", text));
         }
         *last = counter;
@@ -120,7 +127,8 @@ impl Monitor {
         if pred == before || (begins && pred <= covered) {
             return Ok(());
         }
-        let text = format!("{}: {zxid} behind {before}, elsewhere behind {pred}", name(server));
+        let text =
+            format!("{}: {zxid} follows {before}, but follows {pred} in other logs", name(server));
         Err(broken("i05_log_matching", text))
     }
 
@@ -128,7 +136,7 @@ impl Monitor {
     pub(super) fn i06_the_log_ascends(&self, server: usize, zxid: Zxid, disk: &Disk) -> Held {
         match disk.log().last() {
             Some(last) if last.zxid >= zxid => {
-                let text = format!("{}: {zxid} is logged behind {}", name(server), last.zxid);
+                let text = format!("{}: {zxid} was logged after {}", name(server), last.zxid);
                 Err(broken("i06_the_log_ascends", text))
             }
             _ => Ok(()),
@@ -146,7 +154,7 @@ impl Monitor {
         if leads != Some(zxid.epoch()) {
             let header = Txn::decode(txn).map(|txn| txn.header);
             let text = format!(
-                "{}: {zxid} comes from nowhere, it leads {leads:?}: {header:?}",
+                "{}: {zxid} was not proposed by its epoch's leader (leading {leads:?}): {header:?}",
                 name(server)
             );
             return Err(broken("i08_integrity", text));
@@ -170,7 +178,10 @@ impl Monitor {
         let last = recovered.tree.last_zxid();
         let logged = disk.log().last().is_some_and(|logged| logged.zxid > cut);
         if last > cut || logged || disk.has_snapshot_above(cut) {
-            let text = format!("{}: cut to {cut}, and {last} is left", name(server));
+            let text = format!(
+                "{}: data remains after truncating to {cut} (tree at {last})",
+                name(server)
+            );
             return Err(broken("i19_nothing_is_left_above_a_cut", text));
         }
         Ok(())
@@ -181,7 +192,10 @@ impl Monitor {
     pub(super) fn i20_a_received_database_stays(&self, server: usize, last: Zxid) -> Held {
         let received = self.servers[server].received;
         if last < received {
-            let text = format!("{}: starts at {last}, received {received}", name(server));
+            let text = format!(
+                "{}: started at {last} after receiving a snapshot at {received}",
+                name(server)
+            );
             return Err(broken("i20_a_received_database_stays", text));
         }
         Ok(())
@@ -192,13 +206,18 @@ impl Monitor {
     pub(super) fn i21_restart_equivalence(&self, server: usize, recovered: &Recovered) -> Held {
         let zxid = recovered.tree.last_zxid();
         if let Some(mismatches) = recovered.mismatches {
-            let text =
-                format!("{}: digests differ on the way to {zxid}: {mismatches:?}", name(server));
+            let text = format!(
+                "{}: digest mismatches while replaying to {zxid}: {mismatches:?}",
+                name(server)
+            );
             return Err(broken("i21_restart_equivalence", text));
         }
         match self.digests.get(&zxid) {
             Some(known) if *known != recovered.tree.digest() => {
-                let text = format!("{}: another state at {zxid} than was served", name(server));
+                let text = format!(
+                    "{}: the state loaded at {zxid} differs from the served state",
+                    name(server)
+                );
                 Err(broken("i21_restart_equivalence", text))
             }
             _ => Ok(()),

@@ -95,7 +95,7 @@ impl Replay<'_> {
             }
             Some(logged) => {
                 let mut paths = Vec::new();
-                let txn = Txn::decode(&logged.txn).expect("what was loaded decodes");
+                let txn = Txn::decode(&logged.txn).expect("loaded transactions are valid");
                 collect_changed_paths(&txn.body, &mut paths);
                 for path in paths {
                     let stat = tree.find(&path).map(|number| tree.node(number).persisted());
@@ -107,7 +107,7 @@ impl Replay<'_> {
         }
         let known = self.monitor.digests.get(&last);
         if known.is_some_and(|known| *known != tree.digest()) {
-            let text = format!("a start at {last} would find another state than was served");
+            let text = format!("the state replayed to {last} differs from the served state");
             self.add("i21_restart_equivalence", text);
         }
     }

@@ -26,7 +26,8 @@ impl Monitor {
         let digest = replica.tree().digest();
         let known = *self.digests.entry(zxid).or_insert(digest);
         if known != digest {
-            let text = format!("{}: another tree at {zxid}", name(server));
+            let text =
+                format!("{}: the tree at {zxid} differs from the one served earlier", name(server));
             return Err(broken("i07_equal_trees", text));
         }
         Ok(())
@@ -46,9 +47,7 @@ impl Monitor {
         if applied <= last {
             return match self.chain.binary_search(&applied) {
                 Ok(_) => Ok(false),
-                Err(_) => {
-                    violation(format!("{applied} is served, and is none of what is, up to {last}"))
-                }
+                Err(_) => violation(format!("{applied} is not in the history served up to {last}")),
             };
         }
         // New transactions may have arrived in a snapshot, so look them up among the proposals.
@@ -56,13 +55,15 @@ impl Monitor {
         let mut current = applied;
         while current > last {
             let Some(known) = self.proposed.get(&current) else {
-                return violation(format!("{current} is served and was never proposed"));
+                return violation(format!("{current} was served but never proposed"));
             };
             fresh.push(current);
             current = known.pred;
         }
         if current != last {
-            return violation(format!("{applied} is served behind {current}, not behind {last}"));
+            return violation(format!(
+                "the history of {applied} continues from {current} instead of {last}"
+            ));
         }
 
         for zxid in fresh.into_iter().rev() {
@@ -85,7 +86,10 @@ impl Monitor {
     ) -> Held {
         match before {
             Some(before) if current < before => {
-                let text = format!("{}: from {before} back to {current}", name(server));
+                let text = format!(
+                    "{}: the served zxid decreased from {before} to {current}",
+                    name(server)
+                );
                 Err(broken("i10_primary_order", text))
             }
             _ => Ok(()),
@@ -102,7 +106,7 @@ impl Monitor {
                 pair[1] > pair[0] && pair[1].counter() == 1
             };
             if !is_next {
-                let text = format!("{} is served behind {}", pair[1], pair[0]);
+                let text = format!("{} was served directly after {}", pair[1], pair[0]);
                 return Err(broken("i10_primary_order", text));
             }
         }
@@ -125,8 +129,10 @@ impl Monitor {
         let last = below.checked_sub(1).map_or(Zxid::ZERO, |index| self.chain[index]);
         let tree_zxid = replica.tree().last_zxid();
         if tree_zxid < last || replica.applied_txn() < last {
-            let text =
-                format!("{}: leads {epoch} with {tree_zxid}, and {last} was served", name(server));
+            let text = format!(
+                "{}: leads epoch {epoch} at {tree_zxid}, but {last} was already served",
+                name(server)
+            );
             return Err(broken("i11_primary_integrity", text));
         }
         Ok(())
@@ -142,7 +148,7 @@ impl Monitor {
         // A server that is no longer a member may lose its data.
         if !self.is_quorum(self.in_force, durable_on.iter().copied()) {
             let durable_on: Vec<String> = durable_on.into_iter().map(name).collect();
-            let text = format!("{last} is served, and is durable on {durable_on:?} only");
+            let text = format!("{last} was served but is durable only on {durable_on:?}");
             return Err(broken("i12_durability", text));
         }
         Ok(())
@@ -161,7 +167,10 @@ impl Monitor {
         let same = known.text == members.text;
         self.in_force = self.in_force.max(version);
         if version < before || !same {
-            let text = format!("{}: {version:#x} behind {before:#x}", name(server));
+            let text = format!(
+                "{}: activated a stale or conflicting membership {version:#x} after {before:#x}",
+                name(server)
+            );
             return Err(broken("i18_configurations_go_forward", text));
         }
         Ok(())
@@ -178,18 +187,18 @@ impl Monitor {
         let tree_zxid = replica.tree().last_zxid();
         if newest != tree_zxid && tree_zxid.counter() != 0 {
             return violation(format!(
-                "the log of what is committed ends at {newest}, the tree is at {tree_zxid}"
+                "the committed log ends at {newest}, but the tree is at {tree_zxid}"
             ));
         }
 
         let Ok(mut index) = self.chain.binary_search(&newest) else {
-            return violation(format!("{newest} is kept and was never served"));
+            return violation(format!("{newest} is in the committed log but was never served"));
         };
         // Older transactions were checked when they were new.
         for zxid in cached.take(8) {
             if index == 0 || self.chain[index - 1] != zxid {
                 return violation(format!(
-                    "{zxid} is kept where {:?} is due",
+                    "the committed log wrongly has {zxid} before {:?}",
                     self.chain.get(index)
                 ));
             }
@@ -209,7 +218,8 @@ impl Monitor {
             if ended.is_some() || !known {
                 let path = tree.path(number);
                 let text = format!(
-                    "{}: {path} at {tree_zxid} belongs to {session:#x}, ended at {ended:?}, known: {known}",
+                    "{}: {path} at {tree_zxid} outlived session {session:#x} \
+                     (ended: {ended:?}, known: {known})",
                     name(server)
                 );
                 return Err(broken("i25_sessions_own_ephemerals", text));

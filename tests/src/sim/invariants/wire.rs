@@ -110,7 +110,7 @@ impl Monitor {
                 Ok(Some(decoded)) => decoded,
                 Ok(None) => break,
                 Err(error) => {
-                    let text = format!("{} sends what is no packet: {error}", name(from.server));
+                    let text = format!("{} sent an invalid packet: {error}", name(from.server));
                     result = Err(broken("i28_nothing_is_out_of_phase", text));
                     break;
                 }
@@ -256,7 +256,8 @@ impl Monitor {
             let learner = name(link.learner);
             let first = name(*first);
             let second = name(link.leader);
-            let text = format!("{learner}: promises {} to {first} and {second}", link.epoch);
+            let text =
+                format!("{learner}: promised epoch {} to both {first} and {second}", link.epoch);
             return Err(broken("i02_one_leader", text));
         }
         self.wire.promised.entry(to).or_default().insert(link.learner);
@@ -273,7 +274,10 @@ impl Monitor {
         let entered = self.choosers.contains_key(&link.epoch);
         if !entered && !self.is_quorum(version, learners.iter().copied().chain([link.leader])) {
             let leader = name(link.leader);
-            let text = format!("{leader}: epoch {} without a quorum: {learners:?}", link.epoch);
+            let text = format!(
+                "{leader}: entered epoch {} with promises from only {learners:?}",
+                link.epoch
+            );
             return Err(broken("i02_one_leader", text));
         }
 
@@ -295,7 +299,8 @@ impl Monitor {
         let followers = self.wire.followers_of(epoch);
         let version = self.servers[leader].version;
         if !self.is_quorum(version, followers.iter().copied().chain([leader])) {
-            let text = format!("{}: established in {epoch} with {followers:?}", name(leader));
+            let text =
+                format!("{}: established epoch {epoch} with only {followers:?}", name(leader));
             return Err(broken("i02_one_leader", text));
         }
         Ok(())
@@ -306,7 +311,8 @@ impl Monitor {
         if disk.epochs().accepted < link.epoch {
             let learner = name(link.learner);
             let epochs = disk.epochs();
-            let text = format!("{learner}: promises {} with {epochs:?}", link.epoch);
+            let text =
+                format!("{learner}: promised epoch {} with only {epochs:?} on disk", link.epoch);
             return Err(broken("i13_promises_are_on_disk", text));
         }
         Ok(())
@@ -322,7 +328,7 @@ impl Monitor {
             let learner = name(link.learner);
             let last = disk.durable_last();
             let text = format!(
-                "{learner}: takes {zxid} with {last} in {epoch}, the history ends at {end}"
+                "{learner}: acknowledged NEWLEADER {zxid} at {last} in epoch {epoch}, needs {end}"
             );
             return Err(broken("i13_promises_are_on_disk", text));
         }
@@ -333,7 +339,8 @@ impl Monitor {
     fn i13_a_txn_is_on_disk_before_its_ack(&self, link: &Talk, zxid: Zxid, disk: &Disk) -> Held {
         if !disk.has(zxid) {
             let last = disk.durable_last();
-            let text = format!("{}: acknowledges {zxid} with {last}", name(link.learner));
+            let text =
+                format!("{}: acknowledged {zxid}, but only {last} is durable", name(link.learner));
             return Err(broken("i13_promises_are_on_disk", text));
         }
         Ok(())
@@ -343,7 +350,10 @@ impl Monitor {
     fn i15_the_offer_is_taken_first(&self, link: &Talk, zxid: Zxid) -> Held {
         if !link.took_offer || zxid <= link.acked {
             let acked = link.acked;
-            let text = format!("{}: acknowledges {zxid} behind {acked}", name(link.learner));
+            let text = format!(
+                "{}: acknowledged {zxid} out of order (previous: {acked})",
+                name(link.learner)
+            );
             return Err(broken("i15_newleader_is_acknowledged_first", text));
         }
         Ok(())
@@ -353,7 +363,10 @@ impl Monitor {
     /// consecutive.
     fn i16_proposals_are_in_order(&self, link: &Talk, zxid: Zxid, txn: &[u8]) -> Held {
         if self.proposed.get(&zxid).is_none_or(|known| *known.txn != *txn) {
-            let text = format!("{}: {zxid} is sent with another content", name(link.leader));
+            let text = format!(
+                "{}: proposal {zxid} differs from the logged transaction",
+                name(link.leader)
+            );
             return Err(broken("i03_one_content", text));
         }
 
@@ -361,7 +374,7 @@ impl Monitor {
         let first = last == Zxid::ZERO;
         let next = zxid.epoch() > last.epoch() && zxid.counter() == 1 || zxid.0 == last.0 + 1;
         if !first && !next {
-            let text = format!("{}: {zxid} is proposed behind {last}", name(link.leader));
+            let text = format!("{}: {zxid} was proposed directly after {last}", name(link.leader));
             return Err(broken("i16_commits_follow_proposals", text));
         }
         Ok(())
@@ -371,7 +384,8 @@ impl Monitor {
     fn i16_commits_follow_proposals(&self, link: &mut Talk, zxid: Zxid) -> Held {
         let oldest = link.uncommitted.pop_front();
         if oldest != Some(zxid) {
-            let text = format!("{}: COMMIT of {zxid}, due {oldest:?}", name(link.leader));
+            let text =
+                format!("{}: sent COMMIT for {zxid}, expected {oldest:?}", name(link.leader));
             return Err(broken("i16_commits_follow_proposals", text));
         }
         Ok(())
@@ -391,7 +405,10 @@ impl Monitor {
         let versions = BTreeSet::from([*config, *before]);
         let quorum = |version: &i64| self.is_quorum(*version, acked_by.iter().copied());
         if zxid.epoch() == link.epoch && !versions.iter().all(quorum) {
-            let text = format!("{}: {zxid} is committed with {acked_by:?}", name(link.leader));
+            let text = format!(
+                "{}: committed {zxid} with acknowledgments from only {acked_by:?}",
+                name(link.leader)
+            );
             return Err(broken("i17_a_quorum_commits", text));
         }
         Ok(())
@@ -412,8 +429,10 @@ impl Monitor {
             // The transaction may belong to another connection that used the same xid.
             Some(_) if self.xids_repeat => Ok(()),
             Some(position) => {
-                let text =
-                    format!("{}: {zxid} is write {position} of those that wait", name(link.leader));
+                let text = format!(
+                    "{}: {zxid} overtook {position} earlier forwarded writes",
+                    name(link.leader)
+                );
                 Err(broken("i24_requests_are_answered_in_order", text))
             }
         }
@@ -428,8 +447,10 @@ impl Monitor {
             before.and_then(|before| before.checked_sub(1)).map(|index| link.answered.get(index));
         let committed = newest.is_none_or(|zxid| zxid.is_some_and(|zxid| *zxid <= link.committed));
         if before.is_none() || !committed {
-            let text =
-                format!("{}: a sync behind {before:?} writes, {done} done", name(link.leader));
+            let text = format!(
+                "{}: answered a sync too early ({before:?} earlier writes, {done} proposed)",
+                name(link.leader)
+            );
             return Err(broken("i24_requests_are_answered_in_order", text));
         }
         Ok(())
@@ -452,7 +473,10 @@ impl Monitor {
             if !link.requests.is_empty() || !link.syncs.is_empty() {
                 let learner = name(link.learner);
                 let waits = link.requests.len();
-                let text = format!("{learner}: {waits} writes, {} syncs wait", link.syncs.len());
+                let text = format!(
+                    "{learner}: {waits} writes and {} syncs are still pending",
+                    link.syncs.len()
+                );
                 return Err(broken("i24_requests_are_answered_in_order", text));
             }
         }
@@ -510,7 +534,10 @@ impl Monitor {
         let acked = self.servers[server].acked;
         let last = disk.durable_last().max(base);
         if vote.epoch > epochs.current || vote.zxid > last || vote.zxid < acked {
-            let text = format!("{}: {vote:?} with {last}, {epochs:?}, acked {acked}", name(server));
+            let text = format!(
+                "{}: {vote:?} contradicts durable {last}, {epochs:?}, acked {acked}",
+                name(server)
+            );
             return Err(broken("i14_votes_are_true", text));
         }
         Ok(())
@@ -562,7 +589,7 @@ impl Monitor {
                     return Ok(());
                 }
                 let ms = now_ms - at_ms;
-                let text = format!("{} is sent a database again after {ms} ms", name(server));
+                let text = format!("{} was sent another snapshot after only {ms} ms", name(server));
                 Err(broken("i30_who_has_no_room_pauses", text))
             }
             _ => Ok(()),

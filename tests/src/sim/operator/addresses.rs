@@ -31,7 +31,8 @@ pub(super) fn with_hosts(members: &Members, name: impl Fn(usize) -> String) -> M
         let server = *sid as usize - 1;
         line(server, false).replace(&format!("host{sid}"), &name(server))
     });
-    let hosts = Members::parse(&Vec::from_iter(lines).join("\n")).expect("the lines are right");
+    let hosts =
+        Members::parse(&Vec::from_iter(lines).join("\n")).expect("the server lines are valid");
     members.with_addresses(&hosts, |_| true)
 }
 

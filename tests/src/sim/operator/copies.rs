@@ -98,7 +98,10 @@ impl World {
             world.drive_copy(&mut copy, 19_000);
             world.restart(original);
             world.drive_copy(&mut copy, 12_000);
-            assert!((0..5).all(|member| world.serves(member)), "the copy keeps a member out");
+            assert!(
+                (0..5).all(|member| world.serves(member)),
+                "the copy prevents a member from joining"
+            );
         }
     }
 
@@ -123,7 +126,10 @@ impl World {
             world.drive_copy(&mut copy, 5_000);
             world.mend();
             world.drive_copy(&mut copy, 20_000);
-            assert!((0..3).all(|member| world.serves(member)), "the copy keeps a member out");
+            assert!(
+                (0..3).all(|member| world.serves(member)),
+                "the copy prevents a member from joining"
+            );
         }
     }
 
@@ -152,11 +158,11 @@ impl World {
         let state = &self.servers[original];
         let mut config = state.config.clone();
         let mut disk = state.disk.image();
-        let member = config.ensemble.as_mut().expect("it is in an ensemble");
+        let member = config.ensemble.as_mut().expect("the server is in an ensemble");
         member.fresh_cluster = u128::MAX - self.now_ms as u128;
         member.proposed = None;
 
-        let alone = Members::parse(&line(original, false)).expect("the line is right");
+        let alone = Members::parse(&line(original, false)).expect("the server line is valid");
         let elsewhere = |server| format!("copy{server}");
         member.members = match kind {
             CopyKind::Alone => with_hosts(&alone, elsewhere),

@@ -29,7 +29,7 @@ impl World {
             list.is_quorum(&all[from..].iter().map(|server| *server as i64 + 1).collect())
         };
         let count = (1 + self.rng.below(all.len())..).find(|count| !is_quorum(*count));
-        let damaged = &all[..count.expect("no servers are no quorum")];
+        let damaged = &all[..count.expect("the empty set is never a quorum")];
         for server in &all {
             self.shut_down(*server);
         }

@@ -18,7 +18,7 @@ impl World {
         let others = self.shuffled().into_iter().filter(|server| *server != anchor).take(count);
         let mut lines = Vec::from_iter(others.map(|server| line(server, self.rng.one_in(10))));
         lines.push(line(anchor, false));
-        Members::parse(&lines.join("\n")).expect("the lines are right")
+        Members::parse(&lines.join("\n")).expect("the server lines are valid")
     }
 
     fn draw_voter(&mut self, list: &Members) -> usize {
@@ -31,7 +31,7 @@ impl World {
         let Some(before) = self.settled_list() else { return false };
         let anchor = self.draw_voter(&before);
         let list = self.draw_list(anchor);
-        self.note(|| format!("the files get {}", list.text.replace('\n', " ")));
+        self.note(|| format!("rolling out the membership {}", list.text.replace('\n', " ")));
 
         self.operator.edits.clear();
         for server in self.shuffled() {
@@ -115,7 +115,7 @@ impl World {
         }
 
         lines.push(line(server, true));
-        let file = Members::parse(&lines.join("\n")).expect("the lines are right");
+        let file = Members::parse(&lines.join("\n")).expect("the server lines are valid");
         let text = self.draw_list(server).text;
         self.order(leader, &Order::Members { text, version: -1 });
         let after_ms = *self.rng.pick(&[0, 0, 2, 10]);
@@ -148,7 +148,10 @@ impl World {
         self.pass(1_000);
         self.pass_until(CHANGE_MS, |world| all_healthy(world) && world.settled_list().is_some());
         let Some(before) = self.settled_list() else {
-            self.fail(broken("i35_a_list_comes_into_force", "the lists differ".to_owned()))
+            self.fail(broken(
+                "i35_a_list_comes_into_force",
+                "the servers disagree on the membership".to_owned(),
+            ))
         };
 
         let anchor = self.draw_voter(&before);
@@ -196,6 +199,9 @@ impl World {
                 break;
             }
         }
-        self.fail(broken("i35_a_list_comes_into_force", format!("not in force: {}", list.text)));
+        self.fail(broken(
+            "i35_a_list_comes_into_force",
+            format!("the membership never became active: {}", list.text),
+        ));
     }
 }

@@ -52,7 +52,7 @@ impl World {
             Fault::Recover => self.recover(server),
             Fault::MoveHost => self.move_hosts(server),
             Fault::CopyDisk => self.copy_server(server),
-            other => unreachable!("{other:?} is no operator's"),
+            other => unreachable!("{other:?} is not an operator action"),
         };
         if is_done {
             self.counts.count(fault.name());

@@ -146,7 +146,7 @@ impl World {
                 self.servers[server].member().members = list.clone();
             }
         }
-        let first = list.voters().next().expect("a list has a voter");
+        let first = list.voters().next().expect("every membership has a voter");
         self.put_disk(first as usize - 1, (backup, Cluster::default()));
         self.operator.has_forked = false;
     }

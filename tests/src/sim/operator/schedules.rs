@@ -13,7 +13,7 @@ use crate::sim::{Plan, Story, World, line};
 
 fn voters(servers: &[usize]) -> Members {
     let lines = Vec::from_iter(servers.iter().map(|server| line(*server, false)));
-    Members::parse(&lines.join("\n")).expect("the lines are right")
+    Members::parse(&lines.join("\n")).expect("the server lines are valid")
 }
 
 impl World {
@@ -31,7 +31,7 @@ impl World {
         let leader = self.newest_leader().expect("the ensemble serves");
         self.order(leader, &Order::Members { text: voters(servers).text, version: -1 });
         self.pass(3_000);
-        assert!(self.has_voters(leader, servers), "the order has failed");
+        assert!(self.has_voters(leader, servers), "the membership change failed");
     }
 
     fn has_voters(&self, server: usize, servers: &[usize]) -> bool {
@@ -131,10 +131,11 @@ impl World {
         for server in [2, 3] {
             world.shut_down(server);
         }
-        let stored = world.servers[3].disk.stored.list.as_mut().expect("it has followed");
+        let stored =
+            world.servers[3].disk.stored.list.as_mut().expect("the server has followed a leader");
         stored.without_list.insert(3);
         world.start(3);
-        assert!(world.has_voters(3, &[0, 1, 2, 3]), "it ignores its file");
+        assert!(world.has_voters(3, &[0, 1, 2, 3]), "the new voter ignored its configuration file");
     }
 
     /// Runs a recovered server from an unrelated ensemble at the address of a stopped voter. Both

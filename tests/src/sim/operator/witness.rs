@@ -77,7 +77,7 @@ impl World {
         if own.starts_with(served) {
             *served = own;
         } else if !served.starts_with(&own) {
-            let text = format!("S{} serves {own:?} beside {served:?}", server + 1);
+            let text = format!("S{} serves {own:?}, which diverges from {served:?}", server + 1);
             self.fail(broken("i32_one_history_is_served", text));
         }
     }
@@ -88,7 +88,7 @@ impl World {
         if let Some(promised) = self.operator.witness.promised.get(&server)
             && !own.starts_with(promised)
         {
-            let text = format!("S{} has {own:?} after {promised:?}", server + 1);
+            let text = format!("S{} has {own:?} but previously served {promised:?}", server + 1);
             self.fail(broken("i33_what_was_served_stays", text));
         }
     }
@@ -156,7 +156,7 @@ impl World {
                 && !is_corrupted
                 && !self.operator.witness.has_spread
             {
-                let text = format!("S{} gives up a right tree", server + 1);
+                let text = format!("S{} discarded a correct tree", server + 1);
                 self.fail(broken("i34_repairs_need_a_quorum", text));
             }
         }
@@ -174,7 +174,7 @@ impl World {
         if !is_repaired {
             self.fail(broken(
                 "i36_a_false_tree_is_repaired",
-                "not all are right and healthy".to_owned(),
+                "a server is still corrupted or unhealthy".to_owned(),
             ));
         }
         !self.operator.witness.has_spread
