@@ -17,6 +17,7 @@ mod planted;
 mod holds;
 mod leases;
 mod restarts;
+mod peer_links;
 mod host;
 mod clients;
 mod faults;
