@@ -11,8 +11,8 @@ use crate::ensemble::certificate::{Left, Witness};
 use crate::{four_letter, wait};
 
 /// The pause between two readings of the logs. It grows with them, so that the servers keep most of the processors.
-const LOOK_MIN: Duration = Duration::from_millis(200);
-const LOOK_MAX: Duration = Duration::from_secs(1);
+const SCAN_PAUSE_MIN: Duration = Duration::from_millis(200);
+const SCAN_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Servers, the first with number 1.
 #[derive(Debug)]
@@ -22,8 +22,8 @@ pub struct Cluster {
     nodes: Vec<Node>,
     witness: Witness,
     /// The last txn that was read from the log of each running server.
-    seen: Vec<i64>,
-    next_look: Instant,
+    last_saved_zxids: Vec<i64>,
+    next_scan: Instant,
     binary: PathBuf,
 }
 
@@ -41,9 +41,14 @@ impl Cluster {
         for node in &nodes {
             node.configure(&settings(node, count));
         }
-        let (witness, next_look) = (Witness::default(), Instant::now());
-        let mut cluster = Cluster { net, nodes, witness, seen: vec![0; count], next_look, binary };
-        cluster.numbers().for_each(|number| cluster.revive(number));
+
+        let witness = Witness::default();
+        let next_scan = Instant::now();
+        let mut cluster =
+            Cluster { net, nodes, witness, last_saved_zxids: vec![0; count], next_scan, binary };
+        for number in cluster.numbers() {
+            cluster.revive(number);
+        }
         cluster
     }
 
@@ -74,15 +79,15 @@ impl Cluster {
 
     /// Saves the txns in the log of a server, which must not be running.
     pub fn keep(&mut self, number: usize) {
-        let left = Left::of(&self.nodes[number - 1].data_dir());
-        self.witness.take(&left);
+        let stored = Left::of(&self.nodes[number - 1].data_dir());
+        self.witness.take(&stored);
     }
 
-    fn keep_of_running(&mut self, number: usize) {
-        let seen = &mut self.seen[number - 1];
-        if let Some(left) = Left::of_running(&self.nodes[number - 1].data_dir(), *seen) {
-            *seen = left.last();
-            self.witness.take(&left);
+    fn save_running_log(&mut self, number: usize) {
+        let last_saved = &mut self.last_saved_zxids[number - 1];
+        if let Some(stored) = Left::of_running(&self.nodes[number - 1].data_dir(), *last_saved) {
+            *last_saved = stored.last();
+            self.witness.take(&stored);
         }
     }
 
@@ -90,12 +95,15 @@ impl Cluster {
     /// it continually: a server that receives the database drops its log, and when that happens to
     /// one after the other, no server has the earlier txns.
     pub fn watch(&mut self) {
-        let begun = Instant::now();
-        if begun < self.next_look {
+        let started = Instant::now();
+        if started < self.next_scan {
             return;
         }
-        self.numbers().for_each(|number| self.keep_of_running(number));
-        self.next_look = Instant::now() + (begun.elapsed() * 2).clamp(LOOK_MIN, LOOK_MAX);
+        for number in self.numbers() {
+            self.save_running_log(number);
+        }
+        self.next_scan =
+            Instant::now() + (started.elapsed() * 2).clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX);
     }
 
     /// Starts a server again, on what its disk holds.
@@ -109,14 +117,18 @@ impl Cluster {
     /// Restarts a running server as a service manager does. Its log is saved before it stops, because that may
     /// take longer than clients are held.
     pub fn restart(&mut self, number: usize) {
-        self.keep_of_running(number);
+        self.save_running_log(number);
         self.nodes[number - 1].restart(&self.binary);
     }
 
     /// The sum of the numbers that follow this text in the output of all servers.
     pub fn sum_after(&self, text: &str) -> u64 {
         let output: String = self.nodes.iter().map(Node::output).collect();
-        output.split(text).skip(1).filter_map(|it| it.split(' ').next()?.parse::<u64>().ok()).sum()
+        output
+            .split(text)
+            .skip(1)
+            .filter_map(|rest| rest.split(' ').next()?.parse::<u64>().ok())
+            .sum()
     }
 
     /// Every server that should run does, or ended because its disk failed.
@@ -124,10 +136,10 @@ impl Cluster {
     /// # Panics
     /// When one ended by itself, with its output.
     pub fn assert_alive(&mut self) {
-        for (at, node) in self.nodes.iter_mut().enumerate() {
+        for (index, node) in self.nodes.iter_mut().enumerate() {
             let ended = node.ended().filter(|status| status.code() != Some(EXIT_DISK));
             if let Some(status) = ended {
-                panic!("server {} ended, {status}:\n{}", at + 1, node.output());
+                panic!("server {} ended, {status}:\n{}", index + 1, node.output());
             }
         }
     }
@@ -155,7 +167,8 @@ impl Cluster {
         wait::until("all servers serve", || {
             self.assert_alive();
             self.watch();
-            let modes: Vec<Option<String>> = self.numbers().map(|n| self.mode(n)).collect();
+            let modes: Vec<Option<String>> =
+                self.numbers().map(|number| self.mode(number)).collect();
             let leaders = modes.iter().filter(|mode| mode.as_deref() == Some("leader")).count();
             leaders == 1 && modes.iter().all(Option::is_some)
         });
@@ -176,12 +189,14 @@ impl Cluster {
     /// # Panics
     /// When the logs contradict each other, or a server logged a mismatch with its leader's tree.
     pub fn finish(mut self) -> crate::ensemble::certificate::Log {
-        self.nodes.iter_mut().for_each(Node::kill);
+        for node in &mut self.nodes {
+            node.kill();
+        }
         for node in &self.nodes {
             assert!(!node.output().contains("digest_mismatch"), "{}", node.output());
         }
-        let left: Vec<Left> = self.nodes.iter().map(|node| Left::of(&node.data_dir())).collect();
-        std::mem::take(&mut self.witness).finish(&left)
+        let stored: Vec<Left> = self.nodes.iter().map(|node| Left::of(&node.data_dir())).collect();
+        std::mem::take(&mut self.witness).finish(&stored)
     }
 }
 

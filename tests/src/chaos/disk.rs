@@ -25,7 +25,8 @@ pub struct Disk {
 impl Disk {
     /// Makes one below `home`, large enough for a run of this duration.
     pub fn new(home: &Path, duration: Duration) -> Disk {
-        let (image, place) = (home.join("image"), home.join("disk"));
+        let image = home.join("image");
+        let place = home.join("disk");
         std::fs::create_dir_all(&place).expect("a directory of our own");
         let file = std::fs::File::create(&image).expect("a file of our own");
         let bytes = BYTES_MIN.max(BYTES_PER_SECOND * duration.as_secs());
@@ -75,18 +76,21 @@ impl Disk {
     /// Fills the disk completely.
     pub fn fill(&self) {
         let free = run("df", &["--output=avail", "-B1", text(&self.place)]);
-        let bytes: u64 = free.lines().last().and_then(|n| n.trim().parse().ok()).expect("a number");
+        let bytes: u64 =
+            free.lines().last().and_then(|line| line.trim().parse().ok()).expect("a number");
         let filler = self.place.join("filler");
+
         // Metadata takes some of it: the rest is taken in smaller and smaller pieces.
         let mut size = bytes;
-        let mut at = 0u64;
+        let mut offset = 0u64;
         while size >= 4096 {
-            let done = std::process::Command::new("fallocate")
-                .args(["-o", &at.to_string(), "-l", &size.to_string(), text(&filler)])
+            let output = std::process::Command::new("fallocate")
+                .args(["-o", &offset.to_string(), "-l", &size.to_string(), text(&filler)])
                 .output();
-            match done.expect("fallocate runs").status.success() {
-                true => at += size,
-                false => size /= 2,
+            if output.expect("fallocate is installed").status.success() {
+                offset += size;
+            } else {
+                size /= 2;
             }
         }
     }

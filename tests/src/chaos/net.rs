@@ -24,7 +24,7 @@ pub enum Cut {
 }
 
 impl Cut {
-    fn set(self) -> &'static str {
+    fn nft_set(self) -> &'static str {
         match self {
             Cut::Drop => "dropped",
             Cut::Reset => "refused",
@@ -46,7 +46,9 @@ impl Net {
         run("ip", &["link", "add", "hub", "address", "02:00:00:00:00:fe", "type", "bridge"]);
         run("ip", &["link", "set", "hub", "up"]);
         run("ip", &["address", "add", "10.0.0.254/24", "dev", "hub"]);
-        (1..=count).for_each(add_namespace);
+        for number in 1..=count {
+            add_namespace(number);
+        }
         Net { count, faults: Vec::new() }
     }
 
@@ -55,13 +57,13 @@ impl Net {
         let mut net = Net::direct(count);
         run("ip", &["route", "add", "local", "10.1.0.0/16", "dev", "lo"]);
         for (from, to) in net.pairs() {
-            nft(from, &[&redirection(address(to), via(from, to))]);
+            nft(from, &[&redirection(address(to), proxy_address(from, to))]);
             let faults = Arc::new(Faults::default());
             for port in PORTS {
-                let via = SocketAddrV4::new(via(from, to), port);
+                let proxy_address = SocketAddrV4::new(proxy_address(from, to), port);
                 let target = SocketAddrV4::new(address(to), port);
                 let seed = seed ^ (from as u64) << 8 ^ (to as u64) << 16 ^ u64::from(port) << 24;
-                listen(via, target, Arc::clone(&faults), seed);
+                listen(proxy_address, target, Arc::clone(&faults), seed);
             }
             net.faults.push(faults);
         }
@@ -76,35 +78,37 @@ impl Net {
 
     /// What the proxy does to connections that `from` opens to `to`.
     pub fn faults(&self, from: usize, to: usize) -> &Faults {
-        let at = self.pairs().iter().position(|pair| *pair == (from, to));
-        &self.faults[at.expect("a pair of servers")]
+        let index = self.pairs().iter().position(|pair| *pair == (from, to));
+        &self.faults[index.expect("a pair of servers")]
     }
 
     /// Cuts what `from` sends to `to`.
-    pub fn cut(&self, from: usize, to: usize, how: Cut) {
-        let list = format!("{{ {}, {} }}", via(from, to), via(to, from));
-        nft(from, &["add", "element", "ip", "chaos", how.set(), &list]);
+    pub fn cut(&self, from: usize, to: usize, mode: Cut) {
+        let list = format!("{{ {}, {} }}", proxy_address(from, to), proxy_address(to, from));
+        nft(from, &["add", "element", "ip", "chaos", mode.nft_set(), &list]);
     }
 
     /// Cuts both directions.
-    pub fn part(&self, a: usize, b: usize, how: Cut) {
-        self.cut(a, b, how);
-        self.cut(b, a, how);
+    pub fn part(&self, a: usize, b: usize, mode: Cut) {
+        self.cut(a, b, mode);
+        self.cut(b, a, mode);
     }
 
     /// Cuts a server from its clients.
-    pub fn cut_clients(&self, number: usize, how: Cut) {
-        nft(number, &["add", "element", "ip", "chaos", how.set(), "{ 10.0.0.254 }"]);
+    pub fn cut_clients(&self, number: usize, mode: Cut) {
+        nft(number, &["add", "element", "ip", "chaos", mode.nft_set(), "{ 10.0.0.254 }"]);
     }
 
     /// Everything goes through again.
     pub fn heal(&self) {
         for number in 1..=self.count {
-            for how in [Cut::Drop, Cut::Reset] {
-                nft(number, &["flush", "set", "ip", "chaos", how.set()]);
+            for mode in [Cut::Drop, Cut::Reset] {
+                nft(number, &["flush", "set", "ip", "chaos", mode.nft_set()]);
             }
         }
-        self.faults.iter().for_each(|faults| faults.clear());
+        for faults in &self.faults {
+            faults.clear();
+        }
     }
 }
 
@@ -127,7 +131,7 @@ pub fn address(number: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, 0, number as u8)
 }
 
-fn via(from: usize, to: usize) -> Ipv4Addr {
+fn proxy_address(from: usize, to: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 1, from as u8, to as u8)
 }
 
@@ -156,6 +160,7 @@ pub(super) fn add_namespace(number: usize) {
     let veth = ["link", "add", &device, "type", "veth", "peer", "name", "eth0", "netns", &name];
     run("ip", &veth);
     run("ip", &["link", "set", &device, "master", "hub", "up"]);
+
     let inside = |arguments: &[&str]| {
         let all: Vec<&str> = ["-n", &name].iter().chain(arguments).copied().collect();
         run("ip", &all);
@@ -165,6 +170,7 @@ pub(super) fn add_namespace(number: usize) {
     // With a fixed hardware address, the neighbors' ARP entries stay valid if the namespace is recreated.
     inside(&["link", "set", "eth0", "address", &format!("02:00:00:00:00:{number:02x}"), "up"]);
     inside(&["route", "add", "default", "via", "10.0.0.254"]);
+
     let rules = "table ip chaos {\n\
          set dropped {\ntype ipv4_addr\n}\n\
          set refused {\ntype ipv4_addr\n}\n\

@@ -14,7 +14,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, bind, conn
 use crate::rng::Rng;
 
 /// Bytes that are taken at once.
-const CHUNK: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 
 /// What happens to the connections of one pair of servers. All is well when everything is 0.
 #[derive(Debug, Default)]
@@ -44,7 +44,8 @@ pub fn listen(via: SocketAddrV4, to: SocketAddrV4, faults: Arc<Faults>, seed: u6
     std::thread::spawn(move || {
         let mut rng = Rng::new(seed);
         for client in listener.incoming().flatten() {
-            let (faults, seed) = (Arc::clone(&faults), rng.next_u64());
+            let faults = Arc::clone(&faults);
+            let seed = rng.next_u64();
             std::thread::spawn(move || {
                 if let Ok(server) = dial(*via.ip(), to) {
                     relay(client, server, &faults, seed);
@@ -62,39 +63,44 @@ fn dial(from: Ipv4Addr, to: SocketAddrV4) -> nix::Result<TcpStream> {
 }
 
 fn relay(client: TcpStream, server: TcpStream, faults: &Arc<Faults>, seed: u64) {
-    let _ = (client.set_nodelay(true), server.set_nodelay(true));
-    let ends = (client.try_clone(), server.try_clone());
-    let (Ok(from), Ok(to)) = ends else { return };
-    let there = Arc::clone(faults);
-    let other = std::thread::spawn(move || pump(from, to, &there, seed));
+    let _ = client.set_nodelay(true);
+    let _ = server.set_nodelay(true);
+    let Ok(from) = client.try_clone() else { return };
+    let Ok(to) = server.try_clone() else { return };
+
+    let upstream_faults = Arc::clone(faults);
+    let upstream = std::thread::spawn(move || pump(from, to, &upstream_faults, seed));
     pump(server, client, faults, seed + 1);
-    let _ = other.join();
+    let _ = upstream.join();
 }
 
 /// Carries bytes one way until the connection ends.
 fn pump(mut from: TcpStream, mut to: TcpStream, faults: &Faults, seed: u64) {
     let mut rng = Rng::new(seed);
-    let mut chunk = [0u8; CHUNK];
+    let mut chunk = [0u8; CHUNK_BYTES];
     while let Ok(count @ 1..) = from.read(&mut chunk) {
         let delay_ms = faults.delay_ms.load(Ordering::Relaxed);
         if delay_ms > 0 {
             std::thread::sleep(Duration::from_millis(rng.below(delay_ms as usize) as u64));
         }
+
         let mut bytes = &chunk[..count];
-        let left = faults.cut_after.load(Ordering::Relaxed);
-        if left > 0 {
-            faults.cut_after.store((left - count as i64).max(1), Ordering::Relaxed);
-            bytes = &bytes[..count.min(left as usize)];
+        let remaining = faults.cut_after.load(Ordering::Relaxed);
+        if remaining > 0 {
+            faults.cut_after.store((remaining - count as i64).max(1), Ordering::Relaxed);
+            bytes = &bytes[..count.min(remaining as usize)];
         }
-        let feed = faults.garbage.swap(false, Ordering::Relaxed);
-        let wrong = if feed { rng.bytes(1 + count % 200) } else { Vec::new() };
-        if to.write_all(bytes).and_then(|()| to.write_all(&wrong)).is_err() {
+
+        let sends_garbage = faults.garbage.swap(false, Ordering::Relaxed);
+        let garbage = if sends_garbage { rng.bytes(1 + count % 200) } else { Vec::new() };
+        if to.write_all(bytes).and_then(|()| to.write_all(&garbage)).is_err() {
             break;
         }
-        if feed || (left > 0 && left <= count as i64) {
+        if sends_garbage || (remaining > 0 && remaining <= count as i64) {
             faults.done.fetch_add(1, Ordering::Relaxed);
             break;
         }
     }
-    let _ = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
+    let _ = from.shutdown(Shutdown::Both);
+    let _ = to.shutdown(Shutdown::Both);
 }

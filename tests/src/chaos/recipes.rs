@@ -24,11 +24,11 @@ pub struct Recipes {
 
 impl Recipes {
     /// Starts it with a Python that has kazoo.
-    pub fn start(python: &Path, home: &Path, places: &[SocketAddr], seed: u64) -> Recipes {
+    pub fn start(python: &Path, home: &Path, addresses: &[SocketAddr], seed: u64) -> Recipes {
         let output = home.join("recipes");
         let file = File::create(&output).expect("a file of our own");
         let errors = File::create(home.join("recipes-errors")).expect("a file of our own");
-        let hosts: Vec<String> = places.iter().map(SocketAddr::to_string).collect();
+        let hosts: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
         let mut command = Command::new(python);
         command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("faults/chaos/recipes.py"));
         command.arg(hosts.join(",")).arg(seed.to_string());
@@ -36,7 +36,7 @@ impl Recipes {
         Recipes { child: command.spawn().expect("python runs"), output }
     }
 
-    fn said(&self) -> String {
+    fn stdout(&self) -> String {
         std::fs::read_to_string(&self.output).unwrap_or_default()
     }
 
@@ -46,7 +46,7 @@ impl Recipes {
     /// When it has ended, with its output.
     pub fn assert_alive(&mut self) {
         let ended = self.child.try_wait().expect("a child of ours");
-        assert_eq!(ended, None, "{}", self.said());
+        assert_eq!(ended, None, "{}", self.stdout());
     }
 
     /// Ends it and waits for its final checks; returns the sessions that it had.
@@ -57,11 +57,12 @@ impl Recipes {
         self.assert_alive();
         run("kill", &["-TERM", &self.child.id().to_string()]);
         let status = wait::exit(&mut self.child, END_LIMIT);
-        let said = self.said();
-        assert!(status.is_some_and(|status| status.success()), "recipes: {status:?}\n{said}");
-        let summary = said.lines().find(|line| line.starts_with("recipes ")).unwrap_or_default();
+        let stdout = self.stdout();
+        assert!(status.is_some_and(|status| status.success()), "recipes: {status:?}\n{stdout}");
+
+        let summary = stdout.lines().find(|line| line.starts_with("recipes ")).unwrap_or_default();
         println!("chaos: {summary}");
-        let sessions = said.lines().find_map(|line| line.strip_prefix("sessions "));
+        let sessions = stdout.lines().find_map(|line| line.strip_prefix("sessions "));
         let sessions = sessions.expect("it tells them").split_whitespace();
         sessions.map(|session| session.parse().expect("a session")).collect()
     }

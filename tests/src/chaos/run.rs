@@ -90,7 +90,7 @@ struct Run {
     recipes: Option<Recipes>,
     rng: Rng,
     counts: BTreeMap<Fault, u32>,
-    slowest: (Duration, Vec<Fault>),
+    slowest_recovery: (Duration, Vec<Fault>),
 }
 
 /// Makes a run; returns a summary of the checks.
@@ -100,30 +100,35 @@ struct Run {
 pub fn run(options: &Options) -> Summary {
     println!("chaos: seed {} with {} servers", options.seed, options.servers);
     let home = Scratch::new("chaos");
-    let (seed, count) = (options.seed, options.servers);
+    let seed = options.seed;
+    let count = options.servers;
     let mut cluster =
         Cluster::start(home.path(), count, seed, options.binary.clone(), options.duration);
     cluster.wait_serving();
-    let places: Vec<_> = cluster.numbers().map(|n| cluster.node(n).address()).collect();
+
+    let addresses: Vec<_> =
+        cluster.numbers().map(|number| cluster.node(number).address()).collect();
     let recipes = options.python.as_deref();
-    let recipes = recipes.map(|python| Recipes::start(python, home.path(), &places, seed));
-    let places = places.into_iter().map(|place| (place, Use::All)).collect();
+    let recipes = recipes.map(|python| Recipes::start(python, home.path(), &addresses, seed));
+    let addresses = addresses.into_iter().map(|address| (address, Use::All)).collect();
     let create2_in_multi = true;
     let plan = Plan { readers: 5, writers: 2, timeout_ms: 8_000, seed, create2_in_multi };
-    let load = Load::start(places, plan);
-    let (rng, counts) = (Rng::new(seed), BTreeMap::new());
-    let slowest = (Duration::ZERO, Vec::new());
-    let mut run = Run { cluster, load, recipes, rng, counts, slowest };
+    let load = Load::start(addresses, plan);
+
+    let rng = Rng::new(seed);
+    let counts = BTreeMap::new();
+    let slowest_recovery = (Duration::ZERO, Vec::new());
+    let mut run = Run { cluster, load, recipes, rng, counts, slowest_recovery };
     let end = Instant::now() + options.duration;
     while Instant::now() < end {
-        run.turn();
+        run.run_round();
     }
     run.finish()
 }
 
 impl Run {
     /// Some faults, and their end.
-    fn turn(&mut self) {
+    fn run_round(&mut self) {
         let mut faults: Vec<Fault> = Vec::new();
         for _ in 0..*self.rng.weighted(&[(5, 1), (2, 2), (1, 3)]) {
             let fault = *self.rng.weighted(&FAULTS);
@@ -134,80 +139,94 @@ impl Run {
             }
             faults.push(fault);
             *self.counts.entry(fault).or_default() += 1;
-            self.begin(fault);
-            self.wait_ms(600);
+            self.inject(fault);
+            self.wait_up_to_ms(600);
         }
-        self.wait_ms(3_000);
+
+        self.wait_up_to_ms(3_000);
         self.cluster.assert_alive();
-        self.recipes.iter_mut().for_each(Recipes::assert_alive);
+        if let Some(recipes) = &mut self.recipes {
+            recipes.assert_alive();
+        }
+
         self.cluster.heal();
         let healed = Instant::now();
         if !self.load.progresses(10, || self.cluster.watch()) {
             panic!("no progress after {faults:?}\n{}", self.cluster.output());
         }
-        if healed.elapsed() > self.slowest.0 {
-            self.slowest = (healed.elapsed(), faults);
+        if healed.elapsed() > self.slowest_recovery.0 {
+            self.slowest_recovery = (healed.elapsed(), faults);
         }
         if self.rng.one_in(4) {
             self.cluster.wait_serving();
         }
     }
 
-    fn wait_ms(&mut self, most: usize) {
-        let end = Instant::now() + Duration::from_millis(self.rng.below(most) as u64);
+    fn wait_up_to_ms(&mut self, max_ms: usize) {
+        let end = Instant::now() + Duration::from_millis(self.rng.below(max_ms) as u64);
         loop {
             self.cluster.watch();
-            let left = end.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            let remaining = end.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return;
             }
-            std::thread::sleep(left.min(Duration::from_millis(50)));
+            std::thread::sleep(remaining.min(Duration::from_millis(50)));
         }
     }
 
-    fn any(&mut self) -> usize {
+    fn random_server(&mut self) -> usize {
         1 + self.rng.below(self.cluster.count())
     }
 
     fn leader(&mut self) -> usize {
-        let any = self.any();
-        self.cluster.leader().unwrap_or(any)
+        let random_server = self.random_server();
+        self.cluster.leader().unwrap_or(random_server)
     }
 
     /// Some of the servers, at least one.
-    fn some(&mut self) -> Vec<usize> {
-        let mut some: Vec<usize> = self.cluster.numbers().collect();
-        some.retain(|_| self.rng.one_in(2));
-        if some.is_empty() { vec![self.any()] } else { some }
+    fn random_servers(&mut self) -> Vec<usize> {
+        let mut chosen: Vec<usize> = self.cluster.numbers().collect();
+        chosen.retain(|_| self.rng.one_in(2));
+        if chosen.is_empty() { vec![self.random_server()] } else { chosen }
     }
 
-    fn begin(&mut self, fault: Fault) {
+    fn inject(&mut self, fault: Fault) {
         match fault {
             Fault::KillLeader => self.kill_leader(),
-            Fault::KillSome => self.some().into_iter().for_each(|n| self.cluster.node(n).kill()),
+            Fault::KillSome => {
+                for number in self.random_servers() {
+                    self.cluster.node(number).kill();
+                }
+            }
             Fault::KillAll => {
-                self.cluster.numbers().for_each(|number| self.cluster.node(number).kill());
+                for number in self.cluster.numbers() {
+                    self.cluster.node(number).kill();
+                }
             }
             Fault::RestartLeader => {
                 let leader = self.leader();
                 self.cluster.restart(leader);
             }
-            Fault::RestartSome => self.some().into_iter().for_each(|n| self.cluster.restart(n)),
+            Fault::RestartSome => {
+                for number in self.random_servers() {
+                    self.cluster.restart(number);
+                }
+            }
             Fault::Pause => {
-                let number = self.any();
+                let number = self.random_server();
                 self.cluster.node(number).signal("STOP");
             }
             Fault::PauseLeader => {
                 let leader = self.leader();
                 self.cluster.node(leader).signal("STOP");
             }
-            Fault::Delay | Fault::Truncate | Fault::Garbage => self.damage(fault),
+            Fault::Delay | Fault::Truncate | Fault::Garbage => self.inject_proxy_fault(fault),
             Fault::FullDisk => {
-                let number = self.any();
+                let number = self.random_server();
                 self.cluster.node(number).disk.fill();
             }
             Fault::PowerCut => {
-                let number = self.any();
+                let number = self.random_server();
                 self.cut_power(&[number]);
             }
             Fault::PowerCutAll => {
@@ -215,7 +234,7 @@ impl Run {
                 self.cut_power(&all);
             }
             Fault::Wipe => self.wipe(),
-            _ => self.part(fault),
+            _ => self.partition(fault),
         }
     }
 
@@ -226,8 +245,10 @@ impl Run {
 
     /// The power goes at the same moment as the process, or a little earlier.
     fn cut_power(&mut self, numbers: &[usize]) {
-        numbers.iter().for_each(|number| self.cluster.node(*number).disk.cut_power());
-        self.wait_ms(50);
+        for &number in numbers {
+            self.cluster.node(number).disk.cut_power();
+        }
+        self.wait_up_to_ms(50);
         for number in numbers {
             self.cluster.node(*number).kill();
             self.cluster.node(*number).disk.power_on();
@@ -238,14 +259,14 @@ impl Run {
     fn wipe(&mut self) {
         self.cluster.heal();
         self.cluster.wait_serving();
-        let number = self.any();
+        let number = self.random_server();
         self.cluster.node(number).kill();
         self.cluster.keep(number);
         self.cluster.node(number).wipe();
         self.cluster.revive(number);
     }
 
-    fn damage(&mut self, fault: Fault) {
+    fn inject_proxy_fault(&mut self, fault: Fault) {
         for (from, to) in self.cluster.net.pairs() {
             if self.rng.one_in(2) {
                 continue;
@@ -253,8 +274,8 @@ impl Run {
             let faults = self.cluster.net.faults(from, to);
             match fault {
                 Fault::Delay => {
-                    let most = *self.rng.weighted(&[(2, 5), (2, 50), (1, 400)]);
-                    faults.delay_ms.store(most, Ordering::Relaxed);
+                    let max_ms = *self.rng.weighted(&[(2, 5), (2, 50), (1, 400)]);
+                    faults.delay_ms.store(max_ms, Ordering::Relaxed);
                 }
                 Fault::Truncate => {
                     let bytes = 1 + self.rng.below(20_000) as i64;
@@ -265,46 +286,51 @@ impl Run {
         }
     }
 
-    fn part(&mut self, fault: Fault) {
-        let how = if fault == Fault::Reset { Cut::Reset } else { Cut::Drop };
+    fn partition(&mut self, fault: Fault) {
+        let mode = if fault == Fault::Reset { Cut::Reset } else { Cut::Drop };
         let leader = self.leader();
-        let any = self.any();
-        let sides = self.some();
+        let random_server = self.random_server();
+        let sides = self.random_servers();
         for (a, b) in self.cluster.net.pairs().into_iter().filter(|(a, b)| a < b) {
             let apart = sides.contains(&a) != sides.contains(&b);
             let net = &self.cluster.net;
             match fault {
-                Fault::Isolate if a == any || b == any => net.part(a, b, how),
-                Fault::IsolateLeader if a == leader || b == leader => net.part(a, b, how),
-                Fault::Split | Fault::Reset if apart => net.part(a, b, how),
+                Fault::Isolate if a == random_server || b == random_server => net.part(a, b, mode),
+                Fault::IsolateLeader if a == leader || b == leader => net.part(a, b, mode),
+                Fault::Split | Fault::Reset if apart => net.part(a, b, mode),
                 // The bridge server `any` stays connected to both sides.
-                Fault::Bridge if apart && a != any && b != any => net.part(a, b, how),
-                Fault::OneWay if apart && sides.contains(&a) => net.cut(a, b, how),
-                Fault::OneWay if apart => net.cut(b, a, how),
-                Fault::Links if self.rng.one_in(3) => net.part(a, b, how),
+                Fault::Bridge if apart && a != random_server && b != random_server => {
+                    net.part(a, b, mode)
+                }
+                Fault::OneWay if apart && sides.contains(&a) => net.cut(a, b, mode),
+                Fault::OneWay if apart => net.cut(b, a, mode),
+                Fault::Links if self.rng.one_in(3) => net.part(a, b, mode),
                 _ => {}
             }
         }
         if fault == Fault::Clients {
-            let how = if self.rng.one_in(2) { Cut::Drop } else { Cut::Reset };
-            sides.iter().for_each(|number| self.cluster.net.cut_clients(*number, how));
+            let mode = if self.rng.one_in(2) { Cut::Drop } else { Cut::Reset };
+            for &number in &sides {
+                self.cluster.net.cut_clients(number, mode);
+            }
         }
     }
 
     fn finish(mut self) -> Summary {
         self.cluster.heal();
         self.cluster.wait_serving();
-        let places: Vec<_> =
-            self.cluster.numbers().map(|n| self.cluster.node(n).address()).collect();
-        let others = self.recipes.take().map_or_else(BTreeSet::new, Recipes::finish);
-        self.load.settle(&places);
+        let addresses: Vec<_> =
+            self.cluster.numbers().map(|number| self.cluster.node(number).address()).collect();
+        let kazoo_sessions = self.recipes.take().map_or_else(BTreeSet::new, Recipes::finish);
+        self.load.settle(&addresses);
+
         let pairs = self.cluster.net.pairs();
         let damaged = |(from, to): &(usize, usize)| {
             self.cluster.net.faults(*from, *to).done.load(Ordering::Relaxed)
         };
         let damaged: u64 = pairs.iter().map(damaged).sum();
         println!("chaos: {:?}, {damaged} connections cut or fed by the proxy", self.counts);
-        println!("chaos: slowest to go on: {:?}", self.slowest);
+        println!("chaos: slowest to go on: {:?}", self.slowest_recovery);
         let adopted = self.cluster.sum_after("start: adopted connections=");
         let released = self.cluster.sum_after("clients: released count=");
         println!(
@@ -312,6 +338,7 @@ impl Run {
         );
         let restarts = self.counts.get(&Fault::RestartSome).copied().unwrap_or(0);
         assert!(adopted > 0 || restarts < 10, "no connection was kept in {restarts} restarts");
+
         let entries = self.load.finish();
         let promises = Promises {
             linearizable_sync: true,
@@ -320,7 +347,7 @@ impl Run {
         };
         let mut log = self.cluster.finish();
         // Drop the txns of kazoo's clients: they use a separate part of the tree.
-        log.retain(|_, txn| !others.contains(&certificate::session(txn)));
+        log.retain(|_, txn| !kazoo_sessions.contains(&certificate::session(txn)));
         load::verify(entries, &log, &promises)
     }
 }

@@ -35,7 +35,9 @@ impl SwitchedNetwork {
             moved: BTreeSet::new(),
         };
         run("nft", &[TABLE]);
-        (1..=count).for_each(|host| network.configure(host));
+        for host in 1..=count {
+            network.configure(host);
+        }
         network
     }
 

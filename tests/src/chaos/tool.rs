@@ -27,7 +27,8 @@ pub fn feed(program: &str, arguments: &[&str], text: &str) {
     let mut input = child.stdin.take().expect("it was asked for");
     input.write_all(text.as_bytes()).expect("it reads");
     drop(input);
-    assert!(child.wait().expect("it ends").success(), "{program} {arguments:?}: {text}");
+    let status = child.wait().expect("the child process can be awaited");
+    assert!(status.success(), "{program} {arguments:?}: {text}");
 }
 
 /// Returns a path as an argument for [`run`].

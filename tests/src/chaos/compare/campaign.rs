@@ -45,6 +45,7 @@ impl ComparisonCampaign {
         let all_trials =
             Vec::from_iter(self.schedules.iter().map(|schedule| self.store.load(schedule)));
         println!("{}", table::markdown(&all_trials));
+
         let mut bugs = 0;
         let mut incomplete = Vec::new();
         for (schedule, trials) in self.schedules.iter().zip(&all_trials) {
@@ -95,6 +96,7 @@ impl ComparisonCampaign {
             std::fs::remove_dir_all(&directory).expect("a directory of our own");
         }
         std::fs::create_dir_all(&directory).expect("a writable results directory");
+
         let mut command = process::command(programs::scripts().join("run.sh"));
         command.args([
             "--seed",
@@ -103,6 +105,7 @@ impl ComparisonCampaign {
             &schedule.servers.to_string(),
         ]);
         command.args(["--ensemble", subject.name(), "--output"]).arg(&directory);
+
         let began = Instant::now();
         let mut trial = Process::spawn(&mut command, &directory.join("timeline.log"));
         wait::within(TRIAL_MAX, || trial.status());

@@ -66,6 +66,7 @@ impl<'a> EnsembleDeployment<'a> {
             exits: 0,
             power_cut_time: Duration::ZERO,
         };
+
         for number in 1..=hosts {
             let log = logs.join(format!("server-{number}.log"));
             std::os::unix::fs::symlink(log, deployment.file(number, "output")).expect("a new link");
@@ -73,6 +74,7 @@ impl<'a> EnsembleDeployment<'a> {
                 .expect("a file of our own");
         }
         deployment.publish_names();
+
         for number in 1..=schedule.servers {
             deployment.generate_file(number);
             if number == schedule.servers && schedule.layout == EnsembleLayout::Reconfigured {
@@ -116,7 +118,9 @@ impl<'a> EnsembleDeployment<'a> {
     /// Flushes all disks, as the kernel would have done on hosts that have been running for a while.
     /// ZooKeeper does not sync its first snapshot, and cannot start if a power loss discards it.
     pub fn sync_disks(&self) {
-        self.nodes.iter().for_each(|node| node.disk.sync());
+        for node in &self.nodes {
+            node.disk.sync();
+        }
     }
 
     /// Performs one step.
@@ -182,8 +186,12 @@ impl<'a> EnsembleDeployment<'a> {
 
     /// Stops all members and starts them again, which is the first thing that an operator would try.
     pub fn restart_all(&mut self) {
-        (1..=self.schedule.servers).for_each(|number| self.stop(number));
-        (1..=self.schedule.servers).for_each(|number| self.launch(number));
+        for number in 1..=self.schedule.servers {
+            self.stop(number);
+        }
+        for number in 1..=self.schedule.servers {
+            self.launch(number);
+        }
     }
 
     fn healthy_ranking(&self) -> Option<Vec<usize>> {
@@ -196,6 +204,7 @@ impl<'a> EnsembleDeployment<'a> {
                 _ => return None,
             }
         }
+
         let [leader] = ranking[..] else { return None };
         ranking.extend(followers);
         let membership = self.connect(leader).client.read("/zookeeper/config").ok()?;
@@ -272,6 +281,7 @@ impl<'a> EnsembleDeployment<'a> {
         node.signal("STOP");
         run("cp", &["-aT", text(&node.data_dir()), text(&destination)]);
         node.signal("CONT");
+
         let mut lines =
             vec!["standaloneEnabled=false".to_owned(), self.server_line(spare, original, spare)];
         if lists_members {

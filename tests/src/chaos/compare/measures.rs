@@ -78,6 +78,7 @@ pub fn of_history(history: &EpisodeHistory, lost: &BTreeSet<String>) -> EpisodeF
     });
     let workers = history.workers_finished_ms.len().max(1) as u64;
     let stale = history.plain_reads.iter().filter(|read| read.is_stale());
+
     let figures = [
         ("writes", history.ledger.len() as u64),
         ("lost_writes", lost.len() as u64),

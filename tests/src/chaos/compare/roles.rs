@@ -79,6 +79,7 @@ impl EpisodeContext {
                 self.history().workers_finished_ms[worker] = Some(acknowledged_ms);
                 return;
             }
+
             sleep(PAUSE);
             if !rng.one_in(4) {
                 version = self.read_register(session).unwrap_or(version);
@@ -117,6 +118,7 @@ impl EpisodeContext {
             &mut self.history().register,
             RegisterCall { span_ms: started_ms..started_ms, result },
         );
+
         let result = match session.set(&self.path("register"), value, expected) {
             Ok(version) => RegisterResult::Written { value, expected, version },
             Err(CallError::BadVersion) => RegisterResult::Rejected { expected },
@@ -157,6 +159,7 @@ impl EpisodeContext {
         if !session.holds() {
             return;
         }
+
         let tenure =
             LockTenure { lock, client: client.to_owned(), span_ms: acquired_ms..acquired_ms };
         let index = append(&mut self.history().tenures, tenure);

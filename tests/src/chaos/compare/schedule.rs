@@ -116,9 +116,10 @@ impl fmt::Display for FaultSchedule {
             "seed {}, {} servers, {:?}, host names: {}",
             self.seed, self.servers, self.layout, self.uses_names
         )?;
-        self.episodes
-            .iter()
-            .try_for_each(|episode| writeln!(out, "{}: {:?}", episode.name, episode.steps))
+        for episode in &self.episodes {
+            writeln!(out, "{}: {:?}", episode.name, episode.steps)?;
+        }
+        Ok(())
     }
 }
 
@@ -138,6 +139,7 @@ impl ScheduleBuilder {
             self.steps.push(DiskLatencyMs(rank, 0));
             name += ", with a slow disk";
         }
+
         let episode = FaultEpisode {
             name,
             client_seed: self.rng.next_u64(),

@@ -10,6 +10,7 @@ pub fn markdown(schedules: &[ScheduleTrials]) -> String {
         |subject| schedules.iter().filter_map(move |trials| trials[&subject].first());
     let episodes: [Vec<&EpisodeFigures>; 3] =
         TestSubject::ALL.map(|subject| first_trials(subject).flatten().collect());
+
     let mut table =
         "| | ZooKeeper 3.9.6 | Previous release | This build |\n|---|--:|--:|--:|\n".to_owned();
     table +=

@@ -49,6 +49,7 @@ fn run_episode(
         episode.name,
         deployment.ranking()
     );
+
     let context = Arc::new(EpisodeContext::new(number));
     let workload = EpisodeWorkload::start(&context, deployment.addresses(), episode.client_seed);
     let first_epoch = deployment.epoch();
@@ -56,6 +57,7 @@ fn run_episode(
         println!("{:>7} {step:?}", context.now_ms());
         deployment.apply(*step);
     }
+
     let needs_operator = !deployment.recovers();
     if needs_operator {
         let serving = deployment.serving_addresses();
@@ -66,6 +68,7 @@ fn run_episode(
     let has_recovered = !needs_operator || deployment.recovers();
     println!("{:>7} recovered: {has_recovered}", context.now_ms());
     workload.finish();
+
     let is_healthy = has_recovered && deployment.recovers();
     let servers = if is_healthy { deployment.addresses() } else { deployment.serving_addresses() };
     let is_usable = audit.inspect(&context, &servers) && is_healthy;
@@ -76,6 +79,7 @@ fn run_episode(
     print_findings(&history);
     let is_linearizable =
         linearizable::check(&history.register, &output.join(format!("register-{number}.log")));
+
     let mut figures = measures::of_history(&history, &lost);
     figures.insert("not_linearizable".into(), u64::from(!is_linearizable));
     figures.insert("had_election".into(), u64::from(deployment.epoch() != first_epoch));

@@ -85,6 +85,7 @@ fn compare(
     if *values.iter().min()? <= baseline_values.iter().max()? + margin {
         return None;
     }
+
     let required = [(TestSubject::Build, BUILD_TRIALS), (baseline, BASELINE_TRIALS)];
     let incomplete = required.into_iter().find(|(subject, count)| trials[subject].len() < *count);
     let needs_trial = incomplete.map(|(subject, _)| subject);
@@ -115,7 +116,9 @@ mod tests {
         let trial = |value: &u64| {
             vec![
                 MEASURES
-                    .map(|it| (it.key.to_owned(), if it.key == key { *value } else { 0 }))
+                    .map(|measure| {
+                        (measure.key.to_owned(), if measure.key == key { *value } else { 0 })
+                    })
                     .into(),
             ]
         };

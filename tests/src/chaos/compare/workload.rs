@@ -45,6 +45,7 @@ impl EpisodeWorkload {
         for name in ["register", "published"] {
             setup.create(&context.path(name)).expect("a healthy ensemble accepts writes");
         }
+
         let mut workload = EpisodeWorkload {
             context: Arc::clone(context),
             servers,
@@ -59,6 +60,7 @@ impl EpisodeWorkload {
                 context.history().ledger.iter().any(|write| write.worker == worker)
             });
         }
+
         workload._hung_client = Some(workload.start_hung_client());
         workload.start_readers(&mut rng);
         workload.spawn(EpisodeContext::watch_scheduler);
@@ -137,6 +139,7 @@ impl EpisodeWorkload {
             readers.push(sender);
             self.spawn(move |context| context.read_published(&mut session, rank, versions));
         }
+
         let rank = self.servers.len() - 1;
         self.start_client(
             "publisher",
@@ -156,13 +159,16 @@ impl EpisodeWorkload {
             ..Settings::new(&self.servers[SUCCESSOR])
         };
         let mut driver = Driver::open(settings).expect("valid settings");
+
         let path = self.context.path("hung");
         let acl = Acl::open();
         let (sender, response) = mpsc::channel();
         let create = calls::create(&path, Some(b"0"), &acl, Mode::Ephemeral);
         driver
             .client()
-            .start(create, move |result| drop(sender.send(result)))
+            .start(create, move |result| {
+                let _ = sender.send(result);
+            })
             .expect("an open client");
         let created = wait::value("the hung client has its znode", || {
             driver.process(10).expect("polling works");
@@ -187,6 +193,7 @@ impl EpisodeWorkload {
         let first_id = wait::value("a client connects", || session.confirmed_id());
         let name = format!("{library:?} {role_name} {first_id:#x} (rank {rank}, {timeout_ms} ms)");
         self.context.history().lost_sessions.push(name.clone());
+
         self.spawn(move |context| {
             role(context, session.as_mut(), &name);
             let last_id = wait::within(FINISH_MAX, || {
