@@ -1,4 +1,4 @@
-//! The servers of a run: the leader, the ones that should run, and the txns of their logs.
+//! Manages the servers of a chaos run and collects the transactions from their logs.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -10,25 +10,25 @@ use super::node::{CLIENT_PORT, Node};
 use crate::ensemble::certificate::{Left, Witness};
 use crate::{four_letter, wait};
 
-/// The pause between two readings of the logs. It grows with them, so that the servers keep most of the processors.
+/// The bounds of the pause between log scans. The pause grows with the duration of a scan, so that
+/// the servers get most of the CPU time.
 const SCAN_PAUSE_MIN: Duration = Duration::from_millis(200);
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// Servers, the first with number 1.
+/// The servers of a chaos run, numbered from 1.
 #[derive(Debug)]
 pub struct Cluster {
-    /// The network between them.
     pub net: Net,
     nodes: Vec<Node>,
     witness: Witness,
-    /// The last txn that was read from the log of each running server.
+    /// The last zxid that was read from the log of each running server.
     last_saved_zxids: Vec<i64>,
     next_scan: Instant,
     binary: PathBuf,
 }
 
 impl Cluster {
-    /// Makes and starts the servers.
+    /// Creates and starts the servers.
     pub fn start(
         home: &Path,
         count: usize,
@@ -52,32 +52,31 @@ impl Cluster {
         cluster
     }
 
-    /// How many servers there are.
+    /// Returns the number of servers.
     pub fn count(&self) -> usize {
         self.nodes.len()
     }
 
-    /// All numbers.
+    /// Returns the range of valid server numbers.
     pub fn numbers(&self) -> std::ops::RangeInclusive<usize> {
         1..=self.nodes.len()
     }
 
-    /// A server.
     pub fn node(&mut self, number: usize) -> &mut Node {
         &mut self.nodes[number - 1]
     }
 
-    /// A server's mode; `None` when it doesn't serve.
+    /// Returns a server's mode, or `None` if it is not serving.
     pub fn mode(&self, number: usize) -> Option<String> {
         four_letter::mode(self.nodes[number - 1].address())
     }
 
-    /// The one that leads.
+    /// Returns the number of the first server that reports itself as leader.
     pub fn leader(&self) -> Option<usize> {
         self.numbers().find(|number| self.mode(*number).as_deref() == Some("leader"))
     }
 
-    /// Saves the txns in the log of a server, which must not be running.
+    /// Saves the transactions in the log of a stopped server for the final check.
     pub fn keep(&mut self, number: usize) {
         let stored = Left::of(&self.nodes[number - 1].data_dir());
         self.witness.take(&stored);
@@ -91,9 +90,10 @@ impl Cluster {
         }
     }
 
-    /// Saves the txns in the logs of all servers, running or not, unless it did so just now. Call
-    /// it continually: a server that receives the database drops its log, and when that happens to
-    /// one after the other, no server has the earlier txns.
+    /// Saves the transactions in the logs of all servers, unless the last scan was too recent.
+    ///
+    /// Call this regularly. A server discards its log when it receives a snapshot, so once that has
+    /// happened to every server, the earlier transactions can no longer be read.
     pub fn watch(&mut self) {
         let started = Instant::now();
         if started < self.next_scan {
@@ -106,7 +106,7 @@ impl Cluster {
             Instant::now() + (started.elapsed() * 2).clamp(SCAN_PAUSE_MIN, SCAN_PAUSE_MAX);
     }
 
-    /// Starts a server again, on what its disk holds.
+    /// Kills a server if it is running, and starts it with the data on its disk.
     pub fn revive(&mut self, number: usize) {
         self.nodes[number - 1].kill();
         self.keep(number);
@@ -114,14 +114,14 @@ impl Cluster {
         self.nodes[number - 1].start(&binary);
     }
 
-    /// Restarts a running server as a service manager does. Its log is saved before it stops, because that may
-    /// take longer than clients are held.
+    /// Restarts a running server as a service manager does. The log is saved before the server
+    /// stops, because saving it may take longer than clients can be held.
     pub fn restart(&mut self, number: usize) {
         self.save_running_log(number);
         self.nodes[number - 1].restart(&self.binary);
     }
 
-    /// The sum of the numbers that follow this text in the output of all servers.
+    /// Returns the sum of the numbers that follow `text` in the output of all servers.
     pub fn sum_after(&self, text: &str) -> u64 {
         let output: String = self.nodes.iter().map(Node::output).collect();
         output
@@ -131,10 +131,10 @@ impl Cluster {
             .sum()
     }
 
-    /// Every server that should run does, or ended because its disk failed.
+    /// Asserts that no server has exited by itself, except because of a disk failure.
     ///
     /// # Panics
-    /// When one ended by itself, with its output.
+    /// Panics with the output of the server that exited.
     pub fn assert_alive(&mut self) {
         for (index, node) in self.nodes.iter_mut().enumerate() {
             let ended = node.ended().filter(|status| status.code() != Some(EXIT_DISK));
@@ -144,13 +144,13 @@ impl Cluster {
         }
     }
 
-    /// Ends all faults of the network, the disks and the processes.
+    /// Repairs all network, disk and process faults.
     pub fn heal(&mut self) {
         self.net.heal();
         for number in self.numbers() {
             let node = self.node(number);
             node.disk.empty();
-            // One that ended by itself cannot be signalled any more.
+            // A server that has exited can no longer be signaled.
             if node.runs() {
                 node.signal("CONT");
             } else {
@@ -159,10 +159,10 @@ impl Cluster {
         }
     }
 
-    /// Waits until all servers serve.
+    /// Waits until all servers are serving and exactly one of them leads.
     ///
     /// # Panics
-    /// When they don't in time, with their output.
+    /// Panics if a server exits unexpectedly or the wait times out.
     pub fn wait_serving(&mut self) {
         wait::until("all servers serve", || {
             self.assert_alive();
@@ -174,7 +174,7 @@ impl Cluster {
         });
     }
 
-    /// The last lines of all servers.
+    /// Returns the last lines of each server's output.
     pub fn output(&self) -> String {
         let tail = |node: &Node| {
             let text = node.output();
@@ -184,10 +184,10 @@ impl Cluster {
         self.nodes.iter().map(tail).collect::<Vec<_>>().join("\n----\n")
     }
 
-    /// Ends all servers; returns the committed txns.
+    /// Kills all servers and returns the committed transactions.
     ///
     /// # Panics
-    /// When the logs contradict each other, or a server logged a mismatch with its leader's tree.
+    /// Panics if the logs contradict each other, or if a server logged a digest mismatch.
     pub fn finish(mut self) -> crate::ensemble::certificate::Log {
         for node in &mut self.nodes {
             node.kill();
@@ -203,7 +203,7 @@ impl Cluster {
 fn settings(node: &Node, count: usize) -> String {
     let servers = (1..=count)
         .map(|to| format!("server.{to}={}:{}:{}\n", net::address(to), PORTS[0], PORTS[1]));
-    // Snapshots are taken often, and the log below them stays: it is the certificate.
+    // Take snapshots often, but keep the older log segments, which the final check needs.
     format!(
         "tickTime=1000\ninitLimit=10\nsyncLimit=4\nclientPort={CLIENT_PORT}\n\
          clientPortAddress={}\nadmin.enableServer=false\n4lw.commands.whitelist=*\n\

@@ -1,21 +1,21 @@
-//! A disk of a server's own: an ext4 filesystem in a file, on a loop device.
+//! Gives each server its own disk, an ext4 image that is mounted through a loop device.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::tool::{run, text};
 
-/// The smallest filesystem: space for a few log segments and their snapshots.
+/// The minimum filesystem size, which is enough for a few log segments and snapshots.
 const BYTES_MIN: u64 = 640 << 20;
 /// The servers keep every segment and snapshot for the final check, so a long run needs more space.
 const BYTES_PER_SECOND: u64 = 4 << 20;
 
-/// Shuts a filesystem down without flushing its journal: what was not synced is gone, as after a
-/// power cut. In Python because an ioctl is unsafe code.
+/// A script that shuts down a filesystem without flushing its journal, so unsynced data is lost as
+/// in a power failure. It uses Python because an ioctl would need unsafe code in Rust.
 const SHUTDOWN: &str = "import fcntl, os, struct, sys
 fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))";
 
-/// A filesystem, mounted.
+/// A filesystem image that stays mounted until this value is dropped.
 #[derive(Debug)]
 pub struct Disk {
     image: PathBuf,
@@ -23,7 +23,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Makes one below `home`, large enough for a run of this duration.
+    /// Creates a disk under `home` that is large enough for a run of the given duration.
     pub fn new(home: &Path, duration: Duration) -> Disk {
         let image = home.join("image");
         let place = home.join("disk");
@@ -37,17 +37,16 @@ impl Disk {
         disk
     }
 
-    /// Where it is mounted.
     pub fn place(&self) -> &Path {
         &self.place
     }
 
     fn mount(&self) {
-        // The device goes with the mount.
+        // The loop device is released automatically on unmount.
         run("mount", &["-o", "loop", text(&self.image), text(&self.place)]);
     }
 
-    /// Makes everything durable that has been written so far.
+    /// Flushes all previous writes to the disk image.
     pub fn sync(&self) {
         run("sync", &["-f", text(&self.place)]);
     }
@@ -57,13 +56,13 @@ impl Disk {
         run("python3", &["-S", "-c", SHUTDOWN, text(&self.place)]);
     }
 
-    /// Restores the power; no process may be using the disk.
+    /// Remounts the disk after a power cut. No process may be using it.
     pub fn power_on(&self) {
         run("umount", &[text(&self.place)]);
         self.mount();
     }
 
-    /// The file from which `tests/faults/chaos/slow_disk.c` reads the latency.
+    /// Returns the file from which `tests/faults/chaos/slow_disk.c` reads the latency.
     pub fn latency_file(&self) -> PathBuf {
         self.image.with_file_name("latency")
     }
@@ -80,7 +79,7 @@ impl Disk {
             free.lines().last().and_then(|line| line.trim().parse().ok()).expect("a number");
         let filler = self.place.join("filler");
 
-        // Metadata takes some of it: the rest is taken in smaller and smaller pieces.
+        // Metadata uses some of the free space, so allocate the rest in ever smaller pieces.
         let mut size = bytes;
         let mut offset = 0u64;
         while size >= 4096 {
@@ -95,7 +94,7 @@ impl Disk {
         }
     }
 
-    /// Frees the space again.
+    /// Frees the space that [`Self::fill`] allocated.
     pub fn empty(&self) {
         let _ = std::fs::remove_file(self.place.join("filler"));
     }

@@ -1,8 +1,8 @@
-//! Real servers in network namespaces, and everything that can go wrong with them.
+//! Injects network, disk and process faults into real servers that run in network namespaces.
 //!
-//! Needs root and a network, mount and process namespace of its own (`tests/faults/chaos/run.sh` makes
-//! them): what is made here, namespaces, bridges, loop devices, mounts, processes, ends with those.
-//! Clients run in the outer namespace, whose name here is the hub.
+//! A run needs root and its own network, mount and PID namespaces, which
+//! `tests/faults/chaos/run.sh` creates. All bridges, loop devices, mounts, processes and nested
+//! namespaces disappear with them. Clients run in the outer namespace, called the *hub*.
 
 pub mod tool;
 pub mod proxy;

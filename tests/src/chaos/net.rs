@@ -1,9 +1,9 @@
-//! The network: a namespace for each server, a bridge, a proxy for each pair, and what cuts them.
+//! Builds a network with a namespace for each server and a proxy for each pair, and partitions it.
 //!
-//! Server `i` has the address 10.0.0.i, the hub 10.0.0.254. What `i` sends to `j` on the ports of the
-//! ensemble is turned to the proxy at 10.1.i.j, which dials `j` from that address. So whatever goes
-//! from `i` to `j`, on connections of either side, has 10.1.i.j or 10.1.j.i at its other end, and each
-//! direction can be cut in the namespace of its sender.
+//! Server `i` has the address 10.0.0.i, and the hub has 10.0.0.254. Peer connections from `i` to
+//! `j` are redirected to the proxy at 10.1.i.j, which connects to `j` from that address. All
+//! traffic from `i` to `j` is therefore addressed to 10.1.i.j or 10.1.j.i, depending on which side
+//! connected, and each direction can be blocked in the sender's namespace.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use std::sync::Arc;
 use super::proxy::{Faults, listen};
 use super::tool::{feed, run};
 
-/// Ports of the ensemble: quorum and election.
+/// The quorum port and the election port.
 pub const PORTS: [u16; 2] = [2888, 3888];
 
-/// How traffic is cut.
+/// The way in which traffic is blocked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
-    /// Packets vanish.
+    /// Packets are silently dropped.
     Drop,
     /// Connections are reset.
     Reset,
@@ -32,7 +32,7 @@ impl Cut {
     }
 }
 
-/// The network of the servers, the first with number 1.
+/// The network between the servers, which are numbered from 1.
 #[derive(Debug)]
 pub struct Net {
     count: usize,
@@ -40,7 +40,8 @@ pub struct Net {
 }
 
 impl Net {
-    /// Creates the namespaces and the bridge without proxies, so servers connect to each other directly.
+    /// Creates the namespaces and the bridge without proxies, so servers connect to each other
+    /// directly.
     pub(super) fn direct(count: usize) -> Net {
         run("ip", &["link", "set", "lo", "up"]);
         run("ip", &["link", "add", "hub", "address", "02:00:00:00:00:fe", "type", "bridge"]);
@@ -70,36 +71,36 @@ impl Net {
         net
     }
 
-    /// All ordered pairs of servers.
+    /// Returns all ordered pairs of distinct servers.
     pub fn pairs(&self) -> Vec<(usize, usize)> {
         let all = 1..=self.count;
         all.clone().flat_map(|a| all.clone().map(move |b| (a, b))).filter(|(a, b)| a != b).collect()
     }
 
-    /// What the proxy does to connections that `from` opens to `to`.
+    /// Returns the proxy's fault settings for connections that `from` opens to `to`.
     pub fn faults(&self, from: usize, to: usize) -> &Faults {
         let index = self.pairs().iter().position(|pair| *pair == (from, to));
         &self.faults[index.expect("a pair of servers")]
     }
 
-    /// Cuts what `from` sends to `to`.
+    /// Blocks the traffic that `from` sends to `to`.
     pub fn cut(&self, from: usize, to: usize, mode: Cut) {
         let list = format!("{{ {}, {} }}", proxy_address(from, to), proxy_address(to, from));
         nft(from, &["add", "element", "ip", "chaos", mode.nft_set(), &list]);
     }
 
-    /// Cuts both directions.
+    /// Blocks the traffic between two servers in both directions.
     pub fn part(&self, a: usize, b: usize, mode: Cut) {
         self.cut(a, b, mode);
         self.cut(b, a, mode);
     }
 
-    /// Cuts a server from its clients.
+    /// Blocks the traffic from a server to its clients.
     pub fn cut_clients(&self, number: usize, mode: Cut) {
         nft(number, &["add", "element", "ip", "chaos", mode.nft_set(), "{ 10.0.0.254 }"]);
     }
 
-    /// Everything goes through again.
+    /// Removes all partitions and proxy faults.
     pub fn heal(&self) {
         for number in 1..=self.count {
             for mode in [Cut::Drop, Cut::Reset] {
@@ -121,12 +122,12 @@ impl Drop for Net {
     }
 }
 
-/// The namespace of a server.
+/// Returns the name of a server's network namespace.
 pub fn name(number: usize) -> String {
     format!("n{number}")
 }
 
-/// The address of a server.
+/// Returns the IP address of a server.
 pub fn address(number: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, 0, number as u8)
 }
@@ -135,14 +136,14 @@ fn proxy_address(from: usize, to: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 1, from as u8, to as u8)
 }
 
-/// The nft command that redirects a server's outgoing peer connections.
+/// Returns the nft command that redirects a server's outgoing peer connections.
 pub(super) fn redirection(dialed: Ipv4Addr, actual: Ipv4Addr) -> String {
     let [quorum, election] = PORTS;
     let ports = format!("tcp dport {{ {quorum}, {election} }}");
     format!("add rule ip chaos turn ip daddr {dialed} {ports} dnat to {actual}")
 }
 
-/// The bridge port of a server.
+/// Returns the name of a server's bridge port.
 pub(super) fn device(number: usize) -> String {
     format!("v{number}")
 }
@@ -167,7 +168,8 @@ pub(super) fn add_namespace(number: usize) {
     };
     inside(&["link", "set", "lo", "up"]);
     inside(&["address", "add", &format!("{}/24", address(number)), "dev", "eth0"]);
-    // With a fixed hardware address, the neighbors' ARP entries stay valid if the namespace is recreated.
+    // With a fixed hardware address, the neighbors' ARP entries stay valid if the namespace is
+    // recreated.
     inside(&["link", "set", "eth0", "address", &format!("02:00:00:00:00:{number:02x}"), "up"]);
     inside(&["route", "add", "default", "via", "10.0.0.254"]);
 

@@ -1,4 +1,4 @@
-//! A server: its disk, its process, and what may be done to them.
+//! Controls the process and the disk of one server.
 
 use std::ffi::OsStr;
 use std::net::{SocketAddr, SocketAddrV4};
@@ -13,22 +13,21 @@ use super::net;
 use crate::manager::Manager;
 use crate::process::Process;
 
-/// The port for clients.
 pub const CLIENT_PORT: u16 = 2181;
 
-/// A server in its namespace.
+/// A server that runs in its own network namespace.
 #[derive(Debug)]
 pub struct Node {
     number: usize,
     home: PathBuf,
-    /// Declared before `disk`, so that it ends before that is unmounted.
+    /// Declared before `disk`, so that the process is killed before the disk is unmounted.
     process: Option<Process>,
     manager: Manager,
     pub disk: Disk,
 }
 
 impl Node {
-    /// Makes its disk below `home`; it doesn't run yet.
+    /// Creates the server's disk under `home`, without starting the server.
     pub fn new(home: &Path, number: usize, duration: Duration) -> Node {
         let home = home.join(number.to_string());
         std::fs::create_dir_all(&home).expect("a directory of our own");
@@ -38,7 +37,7 @@ impl Node {
         node
     }
 
-    /// Replaces its configuration file with these settings and its `dataDir`.
+    /// Replaces the configuration file with `settings` and the server's `dataDir`.
     pub fn configure(&self, settings: &str) {
         let text = format!("dataDir={}\n{settings}", self.data_dir().display());
         std::fs::write(self.home.join("zoo.cfg"), text).expect("a file of our own");
@@ -51,27 +50,27 @@ impl Node {
         self.disk.sync();
     }
 
-    /// Where its data is.
     pub fn data_dir(&self) -> PathBuf {
         self.disk.place().join("data")
     }
 
-    /// Where its clients connect.
+    /// Returns the address that clients connect to.
     pub fn address(&self) -> SocketAddr {
         SocketAddrV4::new(net::address(self.number), CLIENT_PORT).into()
     }
 
-    /// Its output, across all restarts.
+    /// Returns the server's output across all restarts.
     pub fn output(&self) -> String {
         std::fs::read_to_string(self.home.join("output")).unwrap_or_default()
     }
 
-    /// Starts it, unless it runs.
+    /// Starts zk-agent, unless the server is already running.
     pub fn start(&mut self, binary: &Path) {
         self.launch(&[binary.as_os_str(), OsStr::new("--config")]);
     }
 
-    /// Starts any server, unless one runs. The configuration file is appended to the command line.
+    /// Starts an arbitrary server program, unless the server is already running. The path of the
+    /// configuration file is appended to the command line.
     pub fn launch(&mut self, command_line: &[impl AsRef<OsStr>]) {
         if self.process.is_some() {
             return;
@@ -82,13 +81,14 @@ impl Node {
         self.process = Some(Process::spawn(&mut command, &self.home.join("output")));
     }
 
-    /// SIGKILL. What the service manager has kept is lost too.
+    /// Kills the server with SIGKILL and drops the connections that the service manager has stored.
     pub fn kill(&mut self) {
         self.process = None;
         self.manager.take();
     }
 
-    /// Stops it in order, if it runs, and starts it with the connections that it hands over.
+    /// Gracefully restarts the server if it is running, preserving the connections that it hands
+    /// over.
     pub fn restart(&mut self, binary: &Path) {
         if let Some(status) = self.terminate() {
             assert!(status.success() || status.code() == Some(EXIT_DISK), "{}", self.output());
@@ -96,7 +96,8 @@ impl Node {
         }
     }
 
-    /// Stops it with SIGTERM, if it runs. The service manager keeps the connections that it hands over.
+    /// Stops the server with SIGTERM if it is running. The service manager keeps the connections
+    /// that the server hands over.
     pub fn terminate(&mut self) -> Option<std::process::ExitStatus> {
         if !self.runs() {
             return None;
@@ -106,24 +107,23 @@ impl Node {
         Some(self.process.take()?.wait_exit())
     }
 
-    /// SIGSTOP or SIGCONT.
+    /// Sends a signal, such as `STOP` or `CONT`, if the server has been started.
     pub fn signal(&self, name: &str) {
         if let Some(process) = &self.process {
             process.signal(name);
         }
     }
 
-    /// How it ended, when it should run and doesn't.
+    /// Returns the exit status if the server has exited by itself.
     pub fn ended(&mut self) -> Option<std::process::ExitStatus> {
         self.process.as_mut()?.status()
     }
 
-    /// Whether its process is there.
     pub fn runs(&mut self) -> bool {
         self.process.is_some() && self.ended().is_none()
     }
 
-    /// Nothing is left on its disk but its id.
+    /// Replaces the data directory with one that contains only `myid`.
     pub fn wipe(&mut self) {
         assert!(self.process.is_none(), "the disk of a running server is wiped");
         let _ = std::fs::remove_dir_all(self.data_dir());

@@ -1,7 +1,7 @@
-//! A TCP proxy between two servers that delays, cuts and damages what goes through it.
+//! A TCP proxy that delays, truncates and corrupts the traffic between two servers.
 //!
-//! One listener for each pair of servers and port. Bytes of one connection keep their order; those of
-//! two connections overtake each other, because each has its own delay.
+//! There is one listener for each pair of servers and each port. Data stays in order within a
+//! connection, but can be reordered across connections because their delays are independent.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddrV4, TcpListener, TcpStream};
@@ -13,24 +13,24 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, bind, conn
 
 use crate::rng::Rng;
 
-/// Bytes that are taken at once.
+/// The maximum number of bytes that are forwarded at a time.
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// What happens to the connections of one pair of servers. All is well when everything is 0.
+/// The faults to inject into the connections of one pair of servers. The default injects none.
 #[derive(Debug, Default)]
 pub struct Faults {
-    /// The longest delay of a chunk, in ms.
+    /// The maximum delay of a chunk.
     pub delay_ms: AtomicU64,
-    /// After this number of further bytes every connection ends; 0 for never.
+    /// The number of bytes to forward before closing every connection, or 0 for no limit.
     pub cut_after: AtomicI64,
-    /// Whether the next bytes are followed by garbage, and then by the end.
+    /// Whether to append garbage to the next chunk and then close the connection.
     pub garbage: AtomicBool,
-    /// How often a connection was cut or fed.
+    /// The number of connections that have been truncated or corrupted.
     pub done: AtomicU64,
 }
 
 impl Faults {
-    /// Nothing goes wrong from now on.
+    /// Stops injecting faults.
     pub fn clear(&self) {
         self.delay_ms.store(0, Ordering::Relaxed);
         self.cut_after.store(0, Ordering::Relaxed);
@@ -38,7 +38,7 @@ impl Faults {
     }
 }
 
-/// Listens at `via` for what is meant for `to`, and dials that from the address of `via`.
+/// Accepts connections at `via` and forwards them to `to`, using `via` as the source address.
 pub fn listen(via: SocketAddrV4, to: SocketAddrV4, faults: Arc<Faults>, seed: u64) {
     let listener = TcpListener::bind(via).expect("the hub has this address");
     std::thread::spawn(move || {
@@ -74,7 +74,7 @@ fn relay(client: TcpStream, server: TcpStream, faults: &Arc<Faults>, seed: u64) 
     let _ = upstream.join();
 }
 
-/// Carries bytes one way until the connection ends.
+/// Forwards bytes in one direction until the connection closes.
 fn pump(mut from: TcpStream, mut to: TcpStream, faults: &Faults, seed: u64) {
     let mut rng = Rng::new(seed);
     let mut chunk = [0u8; CHUNK_BYTES];

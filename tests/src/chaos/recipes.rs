@@ -1,5 +1,5 @@
-//! Runs kazoo's recipes in a separate process (`tests/faults/chaos/recipes.py`), which also checks their
-//! results.
+//! Runs kazoo's recipes in a separate process (`tests/faults/chaos/recipes.py`), which also checks
+//! their results.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -12,10 +12,10 @@ use super::tool::run;
 
 use crate::wait;
 
-/// How long its final checks may take.
+/// The time limit for the script's final checks.
 const END_LIMIT: Duration = Duration::from_secs(240);
 
-/// The running process.
+/// The process that runs `recipes.py`.
 #[derive(Debug)]
 pub struct Recipes {
     child: Child,
@@ -23,7 +23,7 @@ pub struct Recipes {
 }
 
 impl Recipes {
-    /// Starts it with a Python that has kazoo.
+    /// Starts the script. The `python` interpreter must have kazoo installed.
     pub fn start(python: &Path, home: &Path, addresses: &[SocketAddr], seed: u64) -> Recipes {
         let output = home.join("recipes");
         let file = File::create(&output).expect("a file of our own");
@@ -40,19 +40,19 @@ impl Recipes {
         std::fs::read_to_string(&self.output).unwrap_or_default()
     }
 
-    /// Asserts that it still runs: it ends only on request.
+    /// Asserts that the script is still running, because it should only exit on request.
     ///
     /// # Panics
-    /// When it has ended, with its output.
+    /// Panics with the script's output if it has exited.
     pub fn assert_alive(&mut self) {
         let ended = self.child.try_wait().expect("a child of ours");
         assert_eq!(ended, None, "{}", self.stdout());
     }
 
-    /// Ends it and waits for its final checks; returns the sessions that it had.
+    /// Stops the script, waits for its final checks, and returns the IDs of its sessions.
     ///
     /// # Panics
-    /// When a check fails, with its output.
+    /// Panics with the script's output if a check fails.
     pub fn finish(mut self) -> BTreeSet<i64> {
         self.assert_alive();
         run("kill", &["-TERM", &self.child.id().to_string()]);

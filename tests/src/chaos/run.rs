@@ -1,4 +1,5 @@
-//! One run: clients work all the time, something goes wrong, it is repaired, and writes must go on.
+//! Runs a chaos test, which injects faults under load and checks that writes resume after each
+//! repair.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,11 +15,11 @@ use crate::history::{Promises, Summary};
 use crate::rng::Rng;
 use crate::scratch::Scratch;
 
-/// A session may end this many ms before its timeout: a server reports its clients' activity to the
-/// leader twice a tick, and may fail before it does.
+/// How much earlier than its timeout a session may expire. A server reports client activity to the
+/// leader twice per tick, and may fail before it does so.
 const EXPIRY_SLACK_MS: i64 = 3_000;
 
-/// What can go wrong. Those that take a disk away come one at a time.
+/// A kind of fault to inject. `Wipe` is never combined with another fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
     KillLeader,
@@ -70,17 +71,17 @@ const FAULTS: [(u32, Fault); 22] = [
     (1, Fault::Wipe),
 ];
 
-/// How a run is made.
+/// The parameters of a chaos run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The seed that chooses the faults, their places and their durations.
+    /// The seed that determines the faults, their targets and their durations.
     pub seed: u64,
-    /// How long things go wrong.
+    /// How long to keep injecting faults.
     pub duration: Duration,
     pub servers: usize,
-    /// The program.
+    /// The server executable.
     pub binary: PathBuf,
-    /// A Python that has kazoo; without it, the clients of this program are the only ones.
+    /// A Python interpreter with kazoo installed. Without one, kazoo's recipes are skipped.
     pub python: Option<PathBuf>,
 }
 
@@ -93,10 +94,10 @@ struct Run {
     slowest_recovery: (Duration, Vec<Fault>),
 }
 
-/// Makes a run; returns a summary of the checks.
+/// Runs a chaos test and returns a summary of the checks.
 ///
 /// # Panics
-/// With the seed, when anything is wrong.
+/// Panics if a check fails. The seed is printed when the run starts.
 pub fn run(options: &Options) -> Summary {
     println!("chaos: seed {} with {} servers", options.seed, options.servers);
     let home = Scratch::new("chaos");
@@ -127,13 +128,13 @@ pub fn run(options: &Options) -> Summary {
 }
 
 impl Run {
-    /// Some faults, and their end.
+    /// Injects up to three faults, repairs them, and waits for writes to resume.
     fn run_round(&mut self) {
         let mut faults: Vec<Fault> = Vec::new();
         for _ in 0..*self.rng.weighted(&[(5, 1), (2, 2), (1, 3)]) {
             let fault = *self.rng.weighted(&FAULTS);
-            // A disk that is lost must be the only one, and a server that has no quorum cannot get
-            // its data from the others.
+            // A wipe must be the only fault, because the wiped server needs a working quorum to get
+            // its data back.
             if fault == Fault::Wipe && !faults.is_empty() || faults.contains(&Fault::Wipe) {
                 continue;
             }
@@ -183,7 +184,7 @@ impl Run {
         self.cluster.leader().unwrap_or(random_server)
     }
 
-    /// Some of the servers, at least one.
+    /// Returns a random, nonempty subset of the servers.
     fn random_servers(&mut self) -> Vec<usize> {
         let mut chosen: Vec<usize> = self.cluster.numbers().collect();
         chosen.retain(|_| self.rng.one_in(2));
@@ -243,7 +244,7 @@ impl Run {
         self.cluster.node(leader).kill();
     }
 
-    /// The power goes at the same moment as the process, or a little earlier.
+    /// Cuts the power to the servers' disks, and kills their processes shortly afterward.
     fn cut_power(&mut self, numbers: &[usize]) {
         for &number in numbers {
             self.cluster.node(number).disk.cut_power();
@@ -255,7 +256,7 @@ impl Run {
         }
     }
 
-    /// One server loses its disk while all others are well and have what it had.
+    /// Wipes one server's disk once all servers are healthy and have its data.
     fn wipe(&mut self) {
         self.cluster.heal();
         self.cluster.wait_serving();
@@ -298,7 +299,7 @@ impl Run {
                 Fault::Isolate if a == random_server || b == random_server => net.part(a, b, mode),
                 Fault::IsolateLeader if a == leader || b == leader => net.part(a, b, mode),
                 Fault::Split | Fault::Reset if apart => net.part(a, b, mode),
-                // The bridge server `any` stays connected to both sides.
+                // One server stays connected to both sides of the partition.
                 Fault::Bridge if apart && a != random_server && b != random_server => {
                     net.part(a, b, mode)
                 }
@@ -346,7 +347,7 @@ impl Run {
             expiry_slack_ms: Some(EXPIRY_SLACK_MS),
         };
         let mut log = self.cluster.finish();
-        // Drop the txns of kazoo's clients: they use a separate part of the tree.
+        // Ignore the transactions of kazoo's clients, which use a separate part of the tree.
         log.retain(|_, txn| !kazoo_sessions.contains(&certificate::session(txn)));
         load::verify(entries, &log, &promises)
     }

@@ -1,7 +1,8 @@
-//! A network without proxies, in which the bridge drops packets and no close or refusal crosses a partition.
+//! A network without proxies whose bridge drops packets, so that not even a FIN or RST crosses a
+//! partition.
 //!
-//! Clients use a host's fixed address, 10.0.0.i. Servers use its peer address, which can move from 10.3.0.i to
-//! 10.3.1.i. A host behind NAT reaches the peer address 10.3.x.i only as 10.2.x.i.
+//! Clients use a host's fixed address, 10.0.0.i. Servers use its peer address, which can move from
+//! 10.3.0.i to 10.3.1.i. A host behind NAT reaches the peer address 10.3.x.i only as 10.2.x.i.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -16,7 +17,8 @@ const TABLE: &str = "table bridge faults {
     chain outbound { type filter hook postrouting priority 0; ether type ip oifname @unplugged drop; }
 }";
 
-/// The hosts' network, with host numbers from 1. ARP always passes, because its failure would be reported to the sender.
+/// The network between the hosts, which are numbered from 1. ARP is never blocked, because the
+/// sender would be notified of the failure.
 #[derive(Debug)]
 pub struct SwitchedNetwork {
     _namespaces: Net,
@@ -41,7 +43,7 @@ impl SwitchedNetwork {
         network
     }
 
-    /// The address at which `observer` reaches the quorum and election ports of `host`.
+    /// Returns the address at which `observer` reaches the quorum and election ports of `host`.
     pub fn peer_address(&self, observer: usize, host: usize) -> Ipv4Addr {
         let is_translated = self.behind_nat == Some(observer) && host != observer;
         address(host, self.moved.contains(&host), is_translated)
@@ -54,12 +56,12 @@ impl SwitchedNetwork {
         run("nft", &[&format!("add rule bridge faults links ether type ip {link} {port} drop")]);
     }
 
-    /// Ends the effect of every [`SwitchedNetwork::block`].
+    /// Reverts every [`SwitchedNetwork::block`].
     pub fn unblock(&self) {
         run("nft", &["flush chain bridge faults links"]);
     }
 
-    /// Sets whether a connection is reset when one host sends on it to another.
+    /// Sets whether connections are reset when `from` sends data to `to`.
     pub fn set_resetting(&self, from: usize, to: usize, is_resetting: bool) {
         let verb = if is_resetting { "add" } else { "delete" };
         net::nft(
@@ -81,7 +83,8 @@ impl SwitchedNetwork {
         );
     }
 
-    /// Gives a host a new network stack, which knows none of the old connections, as after a reboot.
+    /// Replaces a host's network stack, so that it forgets its connections as it would after a
+    /// reboot.
     pub fn reset_stack(&self, host: usize) {
         run("ip", &["link", "del", &net::device(host)]);
         run("ip", &["netns", "del", &net::name(host)]);
@@ -97,7 +100,8 @@ impl SwitchedNetwork {
     }
 
     fn change_address(&self, host: usize, verb: &str) {
-        // The subnet includes the translated addresses, so the peer address is the source for those too.
+        // The subnet includes the translated addresses, so the peer address is the source for those
+        // too.
         let address = format!("{}/15", self.peer_address(host, host));
         run("ip", &["-n", &net::name(host), "address", verb, &address, "dev", "eth0"]);
     }

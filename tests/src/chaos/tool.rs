@@ -4,10 +4,10 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Runs a program; returns its output.
+/// Runs a program and returns its standard output.
 ///
 /// # Panics
-/// When it fails.
+/// Panics if the program fails.
 pub fn run(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program).args(arguments).output();
     let output = output.unwrap_or_else(|error| panic!("{program}: {error}"));
@@ -16,10 +16,10 @@ pub fn run(program: &str, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Runs a program with this text as its input.
+/// Runs a program with `text` as its standard input.
 ///
 /// # Panics
-/// When it fails.
+/// Panics if the program fails.
 pub fn feed(program: &str, arguments: &[&str], text: &str) {
     let mut command = Command::new(program);
     let child = command.args(arguments).stdin(Stdio::piped()).spawn();

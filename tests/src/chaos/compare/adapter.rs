@@ -1,8 +1,10 @@
-//! Drives Curator and kazoo, each in one process, so that all libraries share one workload and one clock.
+//! Drives Curator and kazoo, each in one process, so that all libraries share one workload and one
+//! clock.
 //!
-//! Each session is a loopback connection to the adapter. Its first line is `SERVERS TIMEOUT_MS`. Every later line
-//! is a call of [`ClientSession`], with the arguments separated by spaces. The response is a line with `ok` and the
-//! resulting numbers, or with `bad-version`, `no-node` or `unknown`.
+//! Each session is a loopback connection to the adapter. Its first line is `SERVERS TIMEOUT_MS`.
+//! Every later line is a call of [`ClientSession`], with the arguments separated by spaces. The
+//! response is a line with `ok` and the resulting numbers, or with `bad-version`, `no-node` or
+//! `unknown`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -17,7 +19,7 @@ use crate::wait;
 const CURATOR_PORT: u16 = 7001;
 const KAZOO_PORT: u16 = 7002;
 
-/// The implementation of a client.
+/// The library that a client uses.
 #[derive(Clone, Copy, Debug)]
 pub enum ClientLibrary {
     Curator,

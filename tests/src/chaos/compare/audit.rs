@@ -12,7 +12,7 @@ use crate::wait;
 /// How long the audit tries to read from one server.
 const READ_MAX: Duration = Duration::from_secs(20);
 
-/// The acknowledged writes of all episodes of a trial.
+/// The acknowledged writes of all episodes in a trial.
 #[derive(Default)]
 pub struct LedgerAudit {
     acknowledged: BTreeSet<String>,

@@ -1,4 +1,5 @@
-//! Runs the trials that a results directory lacks, each in its own namespaces, and reports the verdict.
+//! Runs the trials that have no stored result yet, each in its own namespaces, and reports the
+//! verdict.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -10,7 +11,7 @@ use super::{table, verdict};
 use crate::process::{self, Process};
 use crate::wait;
 
-/// A trial that takes longer is killed and has no result.
+/// The time limit for a trial, after which it is killed without a result.
 const TRIAL_MAX: Duration = Duration::from_secs(900);
 /// The delay between the first trials of two jobs, so that their servers do not all start at once.
 const JOB_STAGGER: Duration = Duration::from_secs(10);

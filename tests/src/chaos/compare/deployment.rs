@@ -1,4 +1,4 @@
-//! The hosts of a trial. Applies the steps of a schedule to them, and acts as their service manager.
+//! Applies the steps of a schedule to the hosts of a trial, and acts as their service manager.
 
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -15,16 +15,19 @@ use crate::chaos::switch::SwitchedNetwork;
 use crate::chaos::tool::{run, text};
 use crate::{four_letter, wait};
 
-/// The settings of ZooKeeper's sample file. Its admin server needs jars that are not installed.
+/// The settings from ZooKeeper's sample configuration. The admin server is disabled because its
+/// jars are not installed.
 const SETTINGS: &str = "tickTime=2000\ninitLimit=10\nsyncLimit=5\nadmin.enableServer=false\n";
-/// How long the ensemble may take to recover by itself. It exceeds `initLimit` plus Java's DNS cache time.
+/// How long the ensemble may take to recover by itself. It exceeds `initLimit` plus Java's DNS
+/// cache time.
 const RECOVERY_MAX: Duration = Duration::from_secs(60);
 /// How long a rolling restart waits for one server.
 const REJOIN_MAX: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(250);
 /// The exit code after which the systemd unit does not restart the server.
 const EXIT_CONFIG: i32 = 78;
-/// Runs a command with the name resolution files of the current directory, which is the host's own.
+/// A script that runs a command with the host's own name resolution files, which are in the current
+/// directory.
 const WITH_OWN_NAMES: &str =
     r#"mount --bind hosts /etc/hosts && mount --bind nsswitch /etc/nsswitch.conf && exec "$@""#;
 
@@ -38,19 +41,22 @@ pub struct EnsembleDeployment<'a> {
     /// The server numbers by rank, as of the last time that the ensemble was healthy.
     ranking: Vec<usize>,
     exits: u64,
-    /// The time spent on cutting power. The next wait is that much shorter, so that load does not prolong the outage.
+    /// The time spent on cutting power. The next wait is that much shorter, so that load does not
+    /// prolong the outage.
     power_cut_time: Duration,
 }
 
 impl<'a> EnsembleDeployment<'a> {
-    /// Creates the hosts below `home`, and starts the ensemble. The servers write their logs to `logs`.
+    /// Creates the hosts below `home`, and starts the ensemble. The servers write their logs to
+    /// `logs`.
     pub fn start(
         schedule: &'a FaultSchedule,
         subject: TestSubject,
         home: &Path,
         logs: &Path,
     ) -> Self {
-        // Each server has its own mount namespace, which must release a disk when that is unmounted here.
+        // Each server has its own mount namespace, so unmounting a disk here must propagate to
+        // them.
         run("mount", &["--bind", "--make-shared", text(home), text(home)]);
         let hosts = schedule.servers + 1;
         let mut deployment = EnsembleDeployment {
@@ -87,23 +93,23 @@ impl<'a> EnsembleDeployment<'a> {
         deployment
     }
 
-    /// The server numbers by rank.
+    /// Returns the server numbers in rank order.
     pub fn ranking(&self) -> &[usize] {
         &self.ranking
     }
 
-    /// The client addresses by rank.
+    /// Returns the client addresses in rank order.
     pub fn addresses(&self) -> Vec<String> {
         self.ranking.iter().map(|number| self.address(*number)).collect()
     }
 
-    /// The client addresses of the members that serve now.
+    /// Returns the client addresses of the members that are currently serving.
     pub fn serving_addresses(&self) -> Vec<String> {
         let serving = self.ranking.iter().filter(|number| self.mode(**number).is_some());
         serving.map(|number| self.address(*number)).collect()
     }
 
-    /// The epoch of the server that was last seen leading, if it serves.
+    /// Returns the epoch of the last known leader, if it is serving.
     pub fn epoch(&self) -> Option<u64> {
         let status = four_letter::try_ask(self.nodes[self.ranking[0] - 1].address(), "srvr")?;
         let zxid = four_letter::field(&status, "Zxid")?.strip_prefix("0x")?;
@@ -115,8 +121,9 @@ impl<'a> EnsembleDeployment<'a> {
         std::mem::take(&mut self.exits)
     }
 
-    /// Flushes all disks, as the kernel would have done on hosts that have been running for a while.
-    /// ZooKeeper does not sync its first snapshot, and cannot start if a power loss discards it.
+    /// Flushes all disks, as the kernel would have done on hosts that have been running for a
+    /// while. ZooKeeper does not sync its first snapshot, and cannot start if a power loss discards
+    /// it.
     pub fn sync_disks(&self) {
         for node in &self.nodes {
             node.disk.sync();
@@ -184,7 +191,8 @@ impl<'a> EnsembleDeployment<'a> {
         })
     }
 
-    /// Stops all members and starts them again, which is the first thing that an operator would try.
+    /// Stops all members and starts them again, which is the first thing that an operator would
+    /// try.
     pub fn restart_all(&mut self) {
         for number in 1..=self.schedule.servers {
             self.stop(number);
@@ -212,7 +220,8 @@ impl<'a> EnsembleDeployment<'a> {
         (voters == ranking.len()).then_some(ranking)
     }
 
-    /// Restarts the members that exit, until the condition holds. Returns false if the time runs out first.
+    /// Restarts the members that exit, until the condition holds. Returns false if the time runs
+    /// out first.
     fn supervise_until(
         &mut self,
         limit: Duration,
@@ -307,7 +316,8 @@ impl<'a> EnsembleDeployment<'a> {
         self.node(number).configure(&format!("{SETTINGS}{}\n", lines.join("\n")));
     }
 
-    /// The line in the file of `observer` for the server `id`, which runs on `host`.
+    /// Returns the line that describes server `id`, which runs on `host`, in the configuration file
+    /// of `observer`.
     fn server_line(&self, observer: usize, id: usize, host: usize) -> String {
         let address = if self.schedule.uses_names {
             host_name(host)
@@ -325,7 +335,8 @@ impl<'a> EnsembleDeployment<'a> {
                 names +=
                     &format!("{} {}\n", self.network.peer_address(observer, host), host_name(host));
             }
-            // The length never changes, so overwriting in place keeps the file valid for running servers.
+            // The length never changes, so overwriting in place keeps the file valid for running
+            // servers.
             let file = std::fs::File::options()
                 .create(true)
                 .write(true)

@@ -1,4 +1,5 @@
-//! The observations of one episode's clients. All times are milliseconds since the episode began, on one clock.
+//! Records what the clients observe during an episode. All times are milliseconds since the episode
+//! began, measured on one clock.
 
 use std::ops::Range;
 
@@ -47,7 +48,8 @@ pub struct LockTenure {
     pub span_ms: Range<u64>,
 }
 
-/// A read without a sync, and the version that had been acknowledged to another client before the read began.
+/// A read without a sync, and the version that had been acknowledged to another client before the
+/// read began.
 #[derive(Clone, Debug)]
 pub struct PlainRead {
     pub rank: usize,
@@ -62,20 +64,20 @@ impl PlainRead {
     }
 }
 
-/// Everything that the measures are computed from.
+/// The observations from which an episode's measurements are computed.
 #[derive(Clone, Debug, Default)]
 pub struct EpisodeHistory {
-    /// From the first fault until the clients have finished.
+    /// The period from the first fault until the clients have finished.
     pub span_ms: Range<u64>,
-    /// When each worker finished; `None` if it was still waiting at the end.
+    /// The time at which each worker finished, or `None` if it was still waiting at the end.
     pub workers_finished_ms: Vec<Option<u64>>,
     pub ledger: Vec<LedgerWrite>,
     pub register: Vec<RegisterCall>,
     pub tenures: Vec<LockTenure>,
     pub plain_reads: Vec<PlainRead>,
-    /// The clients that have not confirmed after the recovery that they still have their first session.
+    /// The clients that did not confirm after recovery that their original session survived.
     pub lost_sessions: Vec<String>,
-    /// When the ephemeral znode of the hung client was first missing.
+    /// The time at which the hung client's ephemeral znode was first found missing.
     pub hung_session_ended_ms: Option<u64>,
     /// The longest time for which the harness itself was not scheduled.
     pub harness_pause_ms: u64,

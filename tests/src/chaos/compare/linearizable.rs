@@ -9,7 +9,7 @@ use crate::tools;
 /// Writes the history to `file`, and returns whether it is linearizable.
 ///
 /// # Panics
-/// When Porcupine cannot decide in time.
+/// Panics if Porcupine cannot decide in time.
 pub fn check(calls: &[RegisterCall], file: &Path) -> bool {
     std::fs::write(file, calls.iter().map(encode).collect::<String>()).expect("a file of our own");
     let checker = tools::installed(tools::peer_root().join("porcupine/linearizable"));

@@ -1,27 +1,28 @@
-//! Computes the figures of an episode from its history.
+//! Computes the measurements of an episode from its history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::history::{EpisodeHistory, LockTenure};
 
-/// A longer gap between acknowledged writes is an outage.
+/// The longest gap between acknowledged writes that does not count as an outage.
 const GAP_MS_MAX: u64 = 1000;
-/// The default of `agent.holdMs`, the documented wait of a held client.
+/// The default of `agent.holdMs`, which is how long a held client may have to wait.
 const HOLD_MS: u64 = 3000;
 
-/// How a figure of this build is judged.
+/// The rule that decides whether a measurement of this build is acceptable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JudgingRule {
     MustBeZero,
-    /// It must not repeatably exceed another ensemble's figure by more than this margin.
+    /// The value must not consistently exceed another ensemble's by more than this margin.
     Margin(u64),
-    /// The same, but only for trials without an election, because a new leader renews all sessions.
+    /// Like `Margin`, but only for trials without an election, because a new leader renews all
+    /// sessions.
     MarginUnderOneLeader(u64),
     Informational,
 }
 
-/// A figure that is recorded for every episode.
+/// A quantity that is measured in every episode.
 #[derive(Clone, Copy, Debug)]
 pub struct EpisodeMeasure {
     /// The name in stored results.
@@ -34,7 +35,7 @@ const fn measure(key: &'static str, title: &'static str, rule: JudgingRule) -> E
     EpisodeMeasure { key, title, rule }
 }
 
-/// The rows of the table.
+/// All measured quantities, in the order of the report's rows.
 pub const MEASURES: [EpisodeMeasure; 13] = {
     use JudgingRule::*;
     [
@@ -62,15 +63,16 @@ pub const MEASURES: [EpisodeMeasure; 13] = {
     ]
 };
 
-/// The figures of one episode, by [`EpisodeMeasure::key`].
+/// The measurements of one episode, keyed by [`EpisodeMeasure::key`].
 pub type EpisodeFigures = BTreeMap<String, u64>;
 
-/// Returns the figures that follow from the history and from the names of the lost writes.
+/// Computes the measurements from the history and the names of the lost writes.
 pub fn of_history(history: &EpisodeHistory, lost: &BTreeSet<String>) -> EpisodeFigures {
     let Range { start, end } = history.span_ms;
     let kept = history.ledger.iter().filter(|write| !lost.contains(&write.name));
     let ends_ms = history.workers_finished_ms.iter().map(|finished| finished.unwrap_or(end));
-    // Once a worker has finished, the silence of the others no longer shows an outage of the whole ensemble.
+    // Once a worker has finished, the silence of the others no longer shows an outage of the whole
+    // ensemble.
     let all_active = start..ends_ms.clone().min().unwrap_or(end);
     let worker_outages_ms = ends_ms.enumerate().map(|(worker, end)| {
         let own = kept.clone().filter(|write| write.worker == worker);
@@ -94,7 +96,8 @@ pub fn of_history(history: &EpisodeHistory, lost: &BTreeSet<String>) -> EpisodeF
     figures.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
-/// Returns each tenure that another client's tenure of the same lock began in, with the first such intruder.
+/// Returns each tenure during which another client acquired the same lock, paired with the first
+/// such tenure of another client.
 pub fn lock_overlaps(tenures: &[LockTenure]) -> Vec<[&LockTenure; 2]> {
     let with_intruder = tenures.iter().filter_map(|holder| {
         let mut rivals = tenures
@@ -118,7 +121,7 @@ mod tests {
     use super::super::history::{LedgerWrite, PlainRead};
     use super::*;
 
-    /// Two workers that each write once a second for ten seconds.
+    /// Returns a history in which two workers each write once per second for ten seconds.
     fn healthy() -> EpisodeHistory {
         let write = |n: usize| LedgerWrite {
             worker: n % 2,

@@ -1,4 +1,5 @@
-//! Runs the same seeded faults on ZooKeeper, the previous release and this build, and compares what clients observe.
+//! Runs the same seeded faults on ZooKeeper, the previous release and this build, and compares what
+//! clients observe.
 //!
 //! A schedule has three episodes. A trial is one run of a schedule on one ensemble.
 //! `tests/faults/chaos/README.md` describes the method.

@@ -1,4 +1,4 @@
-//! The three compared servers, and the location of the programs that `compare.sh` prepares.
+//! Defines the three servers under comparison, and locates the programs that `compare.sh` prepares.
 
 use std::path::PathBuf;
 
@@ -22,7 +22,7 @@ impl TestSubject {
         Self::ALL.into_iter().find(|subject| subject.name() == name)
     }
 
-    /// The name in options and directories.
+    /// Returns the name that is used in command-line options and directory names.
     pub fn name(self) -> &'static str {
         match self {
             Self::ZooKeeper => "zookeeper",
@@ -31,7 +31,7 @@ impl TestSubject {
         }
     }
 
-    /// The command line that starts the server, without the configuration file at its end.
+    /// Returns the command line that starts the server. The caller appends the configuration file.
     pub(super) fn command_line(self) -> Vec<String> {
         let binary = match self {
             Self::ZooKeeper => return java("org.apache.zookeeper.server.quorum.QuorumPeerMain"),
@@ -42,7 +42,7 @@ impl TestSubject {
     }
 }
 
-/// The command line that runs a Java class, with options for a fast startup and little CPU use.
+/// Returns the command line that runs a Java class, tuned for fast startup and low CPU usage.
 pub(super) fn java(class: &str) -> Vec<String> {
     let jars = tools::installed(tools::peer_root().join("zk39"));
     let words = [
@@ -62,17 +62,17 @@ pub(super) fn java(class: &str) -> Vec<String> {
     words.map(str::to_owned).into()
 }
 
-/// The directory of `compare.sh`.
+/// Returns the directory that contains `compare.sh`.
 pub(super) fn scripts() -> PathBuf {
     path_from("CHAOS_SCRIPTS")
 }
 
-/// The directory into which `compare.sh` compiles and copies programs.
+/// Returns the directory into which `compare.sh` compiles and copies programs.
 pub(super) fn compiled() -> PathBuf {
     path_from("CHAOS_PROGRAMS")
 }
 
-/// A Python interpreter that has kazoo.
+/// Returns the path of a Python interpreter that has kazoo installed.
 pub(super) fn python() -> PathBuf {
     path_from("KAZOO_VENV").join("bin/python")
 }

@@ -1,7 +1,9 @@
-//! Stores the figures of each trial, so that a comparison can be resumed and only a new build needs new trials.
+//! Stores the figures of each trial, so that a comparison can be resumed and only a new build needs
+//! new trials.
 //!
-//! A trial has the directory `SEED-SERVERS/ENSEMBLE-ATTEMPT`. Its file `result` contains the schedule, followed by one
-//! line of `key=value` pairs for each episode. A result of a different schedule is ignored.
+//! A trial has the directory `SEED-SERVERS/ENSEMBLE-ATTEMPT`. Its file `result` contains the
+//! schedule, followed by one line of `key=value` pairs for each episode. A result of a different
+//! schedule is ignored.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +13,8 @@ use super::programs::TestSubject;
 use super::schedule::FaultSchedule;
 use crate::chaos::tool::{run, text};
 
-/// The figures of a trial. Episodes are missing at the end if the ensemble could not be repaired.
+/// The measurements of each episode in a trial. The list ends early if the ensemble could not be
+/// repaired.
 pub type TrialFigures = Vec<EpisodeFigures>;
 
 /// All trials of one schedule, in the order of their attempts.
@@ -31,7 +34,7 @@ impl ResultStore {
         ResultStore { root, build_hash: run("sha256sum", &[text(build)])[..10].to_owned() }
     }
 
-    /// The directory of a trial. Attempts are numbered from 1.
+    /// Returns the directory of a trial. Attempts are numbered from 1.
     pub fn directory(
         &self,
         schedule: &FaultSchedule,

@@ -1,4 +1,4 @@
-//! What each kind of client does during an episode. Every role runs on its own thread.
+//! Implements the roles that clients play during an episode. Every role runs on its own thread.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender};
@@ -45,7 +45,7 @@ impl EpisodeContext {
         self.began.elapsed().as_millis() as u64
     }
 
-    /// The path of a znode that belongs to this episode.
+    /// Returns the path of a znode that belongs to this episode.
     pub fn path(&self, name: &str) -> String {
         format!("/{name}-{}", self.number)
     }
@@ -69,7 +69,8 @@ impl EpisodeContext {
         for round in 1.. {
             sleep(PAUSE);
             let name = format!("{}-{worker}-{round}", self.number);
-            // Skipping the register during an outage keeps the unknown writes few and Porcupine's search short.
+            // Skip the register during an outage, because writes with unknown outcomes slow down
+            // Porcupine's search.
             if session.create(&format!("{LEDGER}/{name}")).is_err() {
                 continue;
             }
@@ -112,7 +113,8 @@ impl EpisodeContext {
 
     fn write_register(&self, session: &mut dyn ClientSession, value: i64, expected: i32) {
         let started_ms = self.now_ms();
-        // The write is recorded first, because the call may still be waiting when the history is checked.
+        // The write is recorded first, because the call may still be waiting when the history is
+        // checked.
         let result = RegisterResult::Unknown { value, expected };
         let index = append(
             &mut self.history().register,
@@ -128,7 +130,8 @@ impl EpisodeContext {
             RegisterCall { span_ms: started_ms..self.now_ms(), result };
     }
 
-    /// Acquires a lock repeatedly, and keeps it for `keep_ms` or until the library reports a problem.
+    /// Acquires a lock repeatedly, and keeps it for `keep_ms` or until the library reports a
+    /// problem.
     pub fn contend(
         &self,
         session: &mut dyn ClientSession,
@@ -147,7 +150,8 @@ impl EpisodeContext {
         }
     }
 
-    /// The clock is read before each check, so a delay in the harness can only shorten a tenure.
+    /// Records how long the client holds the lock. The clock is read before each check, so a delay
+    /// in the harness can only shorten a tenure.
     fn record_tenure(
         &self,
         session: &mut dyn ClientSession,
@@ -173,7 +177,8 @@ impl EpisodeContext {
         }
     }
 
-    /// Writes a znode and passes each acknowledged version to the readers. Also polls the hung client's znode.
+    /// Writes a znode and passes each acknowledged version to the readers. Also polls the hung
+    /// client's znode.
     pub fn publish(&self, session: &mut dyn ClientSession, readers: &[SyncSender<i32>]) {
         let mut has_hung_session = true;
         while !self.is_ending() || has_hung_session {
@@ -193,7 +198,8 @@ impl EpisodeContext {
         }
     }
 
-    /// Reads the published znode without a sync, once for each version that the publisher passes on.
+    /// Reads the published znode without a sync, once for each version that the publisher passes
+    /// on.
     pub fn read_published(
         &self,
         session: &mut dyn ClientSession,
@@ -213,7 +219,8 @@ impl EpisodeContext {
         }
     }
 
-    /// Measures how late a sleeping thread wakes up, which shows whether the machine was overloaded.
+    /// Measures how late a sleeping thread wakes up, which shows whether the machine was
+    /// overloaded.
     pub fn watch_scheduler(&self) {
         while !self.is_ending() {
             let due = Instant::now() + HOLDER_POLL;

@@ -1,7 +1,8 @@
 //! Turns a seed into faults and operator actions.
 //!
-//! Steps identify servers by rank, so that a fault hits the same role in every ensemble. No schedule destroys the
-//! data of more than one server or freezes a client, so a lost write or a second lock holder is never excused.
+//! Steps identify servers by rank, so that a fault hits the same role in every ensemble. No
+//! schedule destroys the data of more than one server or freezes a client, so a lost write or a
+//! second lock holder is never excused.
 
 use std::fmt;
 
@@ -9,7 +10,8 @@ use crate::chaos::net::PORTS;
 use crate::rng::Rng;
 use ScheduleStep::*;
 
-/// A server's role when the episode begins: the leader is 0, and the followers follow by descending id.
+/// A server's role when the episode begins. The leader has rank 0, and the followers are ranked by
+/// descending ID.
 pub type ServerRank = usize;
 
 const LEADER: ServerRank = 0;
@@ -22,7 +24,7 @@ const STALLED_MS: u64 = 600_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScheduleStep {
     WaitMs(u64),
-    /// Waits for a limited time until the server serves, as a rolling restart does.
+    /// Waits for a limited time until the server is serving, as a rolling restart does.
     AwaitServing(ServerRank),
     Block {
         from: ServerRank,
@@ -47,10 +49,11 @@ pub enum ScheduleStep {
     CutPower(ServerRank),
     /// Writes the configuration file from its original template, with the current addresses.
     RegenerateFile(ServerRank),
-    /// Changes the host's peer address. Its name follows at once.
+    /// Changes the host's peer address. Its host name resolves to the new address immediately.
     MoveAddress(ServerRank),
     ReplaceDisk(ServerRank),
-    /// Starts a copy of the server's data on a spare host. Its file lists itself, and optionally the other members.
+    /// Starts a server on a spare host with a copy of this server's data. The clone's configuration
+    /// lists the clone, and optionally the other members.
     StartClone {
         of: ServerRank,
         lists_members: bool,
@@ -61,7 +64,7 @@ pub enum ScheduleStep {
 /// How the ensemble is installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EnsembleLayout {
-    /// All files list the same servers.
+    /// All configuration files list the same servers.
     Static,
     /// Server 1 reaches the others through NAT.
     BehindNat,
@@ -77,19 +80,20 @@ pub struct FaultEpisode {
     pub steps: Vec<ScheduleStep>,
 }
 
-/// Everything that a seed determines.
+/// The ensemble layout and the episodes that a seed determines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultSchedule {
     pub seed: u64,
     pub servers: usize,
     pub layout: EnsembleLayout,
-    /// Whether the files contain host names instead of addresses.
+    /// Whether the configuration files contain host names instead of addresses.
     pub uses_names: bool,
     pub episodes: Vec<FaultEpisode>,
 }
 
 impl FaultSchedule {
-    /// Creates one episode each for the network, a host and an operator. Consecutive seeds cycle through all kinds.
+    /// Creates three episodes: a network fault, a host fault and an operator action. Consecutive
+    /// seeds cycle through all kinds.
     pub fn new(seed: u64, servers: usize) -> FaultSchedule {
         use EnsembleLayout::*;
         let mut rng = Rng::new(seed);
@@ -200,8 +204,8 @@ impl ScheduleBuilder {
         let outage = self.outage();
         let all = Vec::from_iter(0..self.schedule.servers);
         let minority = all.len() / 2;
-        // The second term varies the pairing with the seven operator actions. Its period is odd,
-        // so that odd and even seeds, which differ in size, get each kind equally often.
+        // The second term varies the pairing with the seven operator actions. Its period is odd, so
+        // that odd and even seeds, which use different ensemble sizes, get each kind equally often.
         match (self.schedule.seed % 7 + self.schedule.seed / 7 % 3) % 7 {
             0 => {
                 self.lose_power(&all[..minority], outage);
@@ -267,7 +271,8 @@ impl ScheduleBuilder {
                 "failover after a host name has moved"
             }
             3 => {
-                // With `reconfigEnabled`, editing the files is not a supported way to change an address.
+                // With `reconfigEnabled`, editing the files is not a supported way to change an
+                // address.
                 if self.schedule.layout == EnsembleLayout::Reconfigured {
                     self.schedule.layout = EnsembleLayout::Static;
                 }
@@ -356,7 +361,7 @@ impl ScheduleBuilder {
         self.rng.below(self.schedule.servers)
     }
 
-    /// A wait on either side of `syncLimit`, which is 10 s.
+    /// Returns a random wait that may be shorter or longer than `syncLimit`, which is 10 s.
     fn outage(&mut self) -> ScheduleStep {
         WaitMs(*self.rng.pick(&[3000, 8000, 12_000, 14_000, 18_000]))
     }

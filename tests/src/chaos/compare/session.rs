@@ -1,4 +1,5 @@
-//! The calls that the workload makes with every client library, and their implementation for libzkclient.
+//! The calls that the workload makes with every client library, and their implementation for
+//! libzkclient.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ impl From<zkclient::Error> for CallError {
     }
 }
 
-/// A client that tries its servers in the given order, replaces an expired session, and never retries a write.
+/// A client that tries its servers in the given order, replaces an expired session, and never
+/// retries a write.
 pub trait ClientSession: Send {
     /// Returns the session id, or 0 if the library does not know it at the moment.
     fn id(&mut self) -> Result<i64, CallError>;
@@ -40,7 +42,7 @@ pub trait ClientSession: Send {
     fn sync(&mut self) -> Result<(), CallError>;
     /// Tries to acquire a lock with the library's own recipe.
     fn lock(&mut self, path: &str) -> Result<bool, CallError>;
-    /// Whether a careful application may still rely on the lock. This sends no request.
+    /// Returns whether a careful application may still rely on the lock. This sends no request.
     fn holds(&mut self) -> bool;
     fn unlock(&mut self) -> Result<(), CallError>;
 
@@ -49,7 +51,8 @@ pub trait ClientSession: Send {
         self.sync().and_then(|()| self.id()).ok().filter(|id| *id != 0)
     }
 
-    /// Reads after a sync. A sync promises nothing to a later session, so the call fails if the session changes.
+    /// Reads after a sync. The call fails if the session changes, because a sync only applies to
+    /// the session that sent it.
     fn synced_get(&mut self, path: &str) -> Result<(i64, i32), CallError> {
         let id = self.id()?;
         self.sync()?;

@@ -4,7 +4,8 @@ use super::measures::{EpisodeFigures, MEASURES};
 use super::programs::TestSubject;
 use super::results::ScheduleTrials;
 
-/// Adds up the first trial of each schedule. Repeats are left out, because only bad results are repeated.
+/// Adds up the first trial of each schedule. Repeats are left out, because only bad results are
+/// repeated.
 pub fn markdown(schedules: &[ScheduleTrials]) -> String {
     let first_trials =
         |subject| schedules.iter().filter_map(move |trials| trials[&subject].first());

@@ -15,10 +15,11 @@ use super::{adapter, linearizable, results};
 use crate::chaos::tool;
 use crate::scratch::Scratch;
 
-/// Runs a trial inside the namespaces of `run.sh`. The result and the logs go to `output`, an absolute path.
+/// Runs a trial inside the namespaces of `run.sh`. The result and the logs go to `output`, an
+/// absolute path.
 ///
 /// # Panics
-/// When the trial cannot be carried out. No result is stored then.
+/// Panics without storing a result if the trial cannot be carried out.
 pub fn run(schedule: &FaultSchedule, subject: TestSubject, output: &Path) {
     let home = Scratch::new("compare");
     let mut deployment = EnsembleDeployment::start(schedule, subject, home.path(), output);

@@ -1,4 +1,5 @@
-//! Decides from the stored trials of a schedule whether this build has a bug, and which trial is needed next.
+//! Decides from the stored trials of a schedule whether this build has a bug, and which trial is
+//! needed next.
 
 use std::fmt;
 
@@ -6,17 +7,18 @@ use super::measures::{JudgingRule, MEASURES};
 use super::programs::TestSubject;
 use super::results::ScheduleTrials;
 
-/// A result is repeatably worse if each of this many trials of this build is worse than every trial of the baseline.
+/// The number of trials of this build that must all be worse than every baseline trial to confirm a
+/// regression.
 const BUILD_TRIALS: usize = 4;
 /// The baseline is repeated too, because its first result may have been luck.
 const BASELINE_TRIALS: usize = 3;
 
-/// A figure of this build that is unsafe, or worse than a baseline's.
+/// A measurement of this build that shows a safety violation or is worse than a baseline.
 #[derive(Debug)]
 pub struct BuildFinding {
     /// The index of the episode.
     pub episode: usize,
-    /// The ensemble that needs another trial; `None` if the finding is a confirmed bug.
+    /// The ensemble that needs another trial, or `None` if the finding is a confirmed bug.
     pub needs_trial: Option<TestSubject>,
     key: &'static str,
     values: Vec<u64>,
@@ -67,7 +69,8 @@ pub fn findings(trials: &ScheduleTrials) -> Vec<BuildFinding> {
     findings
 }
 
-/// Returns the ensembles that have no trial yet, followed by those that a finding needs repeated.
+/// Returns the ensembles that have no trial yet, followed by the ensembles that need another trial
+/// to confirm a finding.
 pub fn needed_trials(trials: &ScheduleTrials) -> Vec<TestSubject> {
     let missing = TestSubject::ALL.into_iter().filter(|subject| trials[subject].is_empty());
     missing.chain(findings(trials).iter().filter_map(|finding| finding.needs_trial)).collect()
@@ -111,7 +114,8 @@ mod tests {
     use super::TestSubject::*;
     use super::*;
 
-    /// Returns trials with one figure's values on ZooKeeper, the previous release and this build.
+    /// Returns trials in which `key` has the given values on ZooKeeper, the previous release and
+    /// this build.
     fn trials_with(key: &str, values: [&[u64]; 3]) -> ScheduleTrials {
         let trial = |value: &u64| {
             vec![

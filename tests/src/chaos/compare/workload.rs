@@ -1,4 +1,5 @@
-//! Starts the clients of an episode on the same ranks in every ensemble, and stops them after the recovery.
+//! Starts the clients of an episode on the same ranks in every ensemble, and stops them after the
+//! recovery.
 
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
@@ -14,7 +15,8 @@ use crate::rng::Rng;
 use crate::wait;
 
 const WORKER_TIMEOUTS_MS: [i32; 6] = [4000, 6000, 10_000, 18_000, 30_000, 40_000];
-/// Only a session that can expire within an outage can lead to a second holder.
+/// The session timeouts of lock holders. They are short, because a second holder can only appear if
+/// a session expires during an outage.
 const HOLDER_TIMEOUTS_MS: [i32; 4] = [4000, 4000, 6000, 10_000];
 const RIVAL_TIMEOUT_MS: i32 = 10_000;
 const PUBLISHER_TIMEOUT_MS: i32 = 4000;
@@ -68,7 +70,8 @@ impl EpisodeWorkload {
         workload
     }
 
-    /// Waits for the clients to finish. A client that is still stuck then counts as having lost its session.
+    /// Waits for the clients to finish. A client that is still stuck then counts as having lost its
+    /// session.
     pub fn finish(self) {
         self.context.end();
         wait::within(FINISH_MAX, || self.threads.iter().all(JoinHandle::is_finished).then_some(()));
@@ -98,7 +101,8 @@ impl EpisodeWorkload {
         }
     }
 
-    /// Each library has a lock with its holder on the leader, and one with its holder on the successor.
+    /// Starts two locks per library, one with its holder on the leader and one with its holder on
+    /// the successor.
     fn start_locks(&mut self, rng: &mut Rng) {
         let last_rank = self.servers.len() - 1;
         for lock in 0..2 * ClientLibrary::ALL.len() {
@@ -128,7 +132,8 @@ impl EpisodeWorkload {
         }
     }
 
-    /// A reader knows only one server, so its session is not counted as live.
+    /// Starts the publisher and one reader per server. A reader cannot fail over, so the expiry of
+    /// its session is not counted.
     fn start_readers(&mut self, rng: &mut Rng) {
         let mut readers = Vec::new();
         for rank in 0..self.servers.len() {
@@ -152,7 +157,8 @@ impl EpisodeWorkload {
         );
     }
 
-    /// Creates an ephemeral znode with a client that then keeps its connection open and sends nothing.
+    /// Creates an ephemeral znode with a client that then keeps its connection open and sends
+    /// nothing.
     fn start_hung_client(&self) -> Driver {
         let settings = Settings {
             session_timeout_ms: HUNG_TIMEOUT_MS,
