@@ -139,7 +139,7 @@ impl Cluster {
         for (index, node) in self.nodes.iter_mut().enumerate() {
             let ended = node.ended().filter(|status| status.code() != Some(EXIT_DISK));
             if let Some(status) = ended {
-                panic!("server {} ended, {status}:\n{}", index + 1, node.output());
+                panic!("server {} exited unexpectedly, {status}:\n{}", index + 1, node.output());
             }
         }
     }

@@ -27,10 +27,10 @@ impl Disk {
     pub fn new(home: &Path, duration: Duration) -> Disk {
         let image = home.join("image");
         let place = home.join("disk");
-        std::fs::create_dir_all(&place).expect("a directory of our own");
-        let file = std::fs::File::create(&image).expect("a file of our own");
+        std::fs::create_dir_all(&place).expect("the scratch directory is writable");
+        let file = std::fs::File::create(&image).expect("the scratch file is writable");
         let bytes = BYTES_MIN.max(BYTES_PER_SECOND * duration.as_secs());
-        file.set_len(bytes).expect("a hole costs nothing");
+        file.set_len(bytes).expect("a sparse file needs no disk space");
         run("mkfs.ext4", &["-q", "-F", text(&image)]);
         let disk = Disk { image, place };
         disk.mount();
@@ -69,14 +69,18 @@ impl Disk {
 
     /// Delays each sync of a server that has preloaded `slow_disk.c`.
     pub fn set_latency_ms(&self, latency_ms: u64) {
-        std::fs::write(self.latency_file(), latency_ms.to_string()).expect("a file of our own");
+        std::fs::write(self.latency_file(), latency_ms.to_string())
+            .expect("the scratch file is writable");
     }
 
     /// Fills the disk completely.
     pub fn fill(&self) {
         let free = run("df", &["--output=avail", "-B1", text(&self.place)]);
-        let bytes: u64 =
-            free.lines().last().and_then(|line| line.trim().parse().ok()).expect("a number");
+        let bytes: u64 = free
+            .lines()
+            .last()
+            .and_then(|line| line.trim().parse().ok())
+            .expect("the value is a number");
         let filler = self.place.join("filler");
 
         // Metadata uses some of the free space, so allocate the rest in ever smaller pieces.

@@ -80,7 +80,7 @@ impl Net {
     /// Returns the proxy's fault settings for connections that `from` opens to `to`.
     pub fn faults(&self, from: usize, to: usize) -> &Faults {
         let index = self.pairs().iter().position(|pair| *pair == (from, to));
-        &self.faults[index.expect("a pair of servers")]
+        &self.faults[index.expect("the numbers identify two different servers")]
     }
 
     /// Blocks the traffic that `from` sends to `to`.

@@ -30,7 +30,7 @@ impl Node {
     /// Creates the server's disk under `home`, without starting the server.
     pub fn new(home: &Path, number: usize, duration: Duration) -> Node {
         let home = home.join(number.to_string());
-        std::fs::create_dir_all(&home).expect("a directory of our own");
+        std::fs::create_dir_all(&home).expect("the scratch directory is writable");
         let disk = Disk::new(&home, duration);
         let node = Node { number, manager: Manager::new(&home), home, disk, process: None };
         node.write_id();
@@ -40,13 +40,13 @@ impl Node {
     /// Replaces the configuration file with `settings` and the server's `dataDir`.
     pub fn configure(&self, settings: &str) {
         let text = format!("dataDir={}\n{settings}", self.data_dir().display());
-        std::fs::write(self.home.join("zoo.cfg"), text).expect("a file of our own");
+        std::fs::write(self.home.join("zoo.cfg"), text).expect("the scratch file is writable");
     }
 
     fn write_id(&self) {
-        std::fs::create_dir_all(self.data_dir()).expect("a directory of our own");
+        std::fs::create_dir_all(self.data_dir()).expect("the scratch directory is writable");
         let id = format!("{}\n", self.number);
-        std::fs::write(self.data_dir().join("myid"), id).expect("a file of our own");
+        std::fs::write(self.data_dir().join("myid"), id).expect("the scratch file is writable");
         self.disk.sync();
     }
 
@@ -125,7 +125,7 @@ impl Node {
 
     /// Replaces the data directory with one that contains only `myid`.
     pub fn wipe(&mut self) {
-        assert!(self.process.is_none(), "the disk of a running server is wiped");
+        assert!(self.process.is_none(), "cannot wipe the disk of a running server");
         let _ = std::fs::remove_dir_all(self.data_dir());
         self.write_id();
     }

@@ -26,8 +26,9 @@ impl Recipes {
     /// Starts the script. The `python` interpreter must have kazoo installed.
     pub fn start(python: &Path, home: &Path, addresses: &[SocketAddr], seed: u64) -> Recipes {
         let output = home.join("recipes");
-        let file = File::create(&output).expect("a file of our own");
-        let errors = File::create(home.join("recipes-errors")).expect("a file of our own");
+        let file = File::create(&output).expect("the scratch file is writable");
+        let errors =
+            File::create(home.join("recipes-errors")).expect("the scratch file is writable");
         let hosts: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
         let mut command = Command::new(python);
         command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("faults/chaos/recipes.py"));
@@ -45,7 +46,7 @@ impl Recipes {
     /// # Panics
     /// Panics with the script's output if it has exited.
     pub fn assert_alive(&mut self) {
-        let ended = self.child.try_wait().expect("a child of ours");
+        let ended = self.child.try_wait().expect("the child process can be polled");
         assert_eq!(ended, None, "{}", self.stdout());
     }
 
@@ -63,8 +64,8 @@ impl Recipes {
         let summary = stdout.lines().find(|line| line.starts_with("recipes ")).unwrap_or_default();
         println!("chaos: {summary}");
         let sessions = stdout.lines().find_map(|line| line.strip_prefix("sessions "));
-        let sessions = sessions.expect("it tells them").split_whitespace();
-        sessions.map(|session| session.parse().expect("a session")).collect()
+        let sessions = sessions.expect("recipes.py prints its session IDs").split_whitespace();
+        sessions.map(|session| session.parse().expect("a session ID is a number")).collect()
     }
 }
 

@@ -24,8 +24,8 @@ pub fn feed(program: &str, arguments: &[&str], text: &str) {
     let mut command = Command::new(program);
     let child = command.args(arguments).stdin(Stdio::piped()).spawn();
     let mut child = child.unwrap_or_else(|error| panic!("{program}: {error}"));
-    let mut input = child.stdin.take().expect("it was asked for");
-    input.write_all(text.as_bytes()).expect("it reads");
+    let mut input = child.stdin.take().expect("stdin is piped");
+    input.write_all(text.as_bytes()).expect("the program reads its input");
     drop(input);
     let status = child.wait().expect("the child process can be awaited");
     assert!(status.success(), "{program} {arguments:?}: {text}");
@@ -33,5 +33,5 @@ pub fn feed(program: &str, arguments: &[&str], text: &str) {
 
 /// Returns a path as an argument for [`run`].
 pub fn text(path: &Path) -> &str {
-    path.to_str().expect("a path of our own is text")
+    path.to_str().expect("test paths are valid UTF-8")
 }

@@ -63,16 +63,18 @@ struct AdapterSession(BufReader<TcpStream>);
 
 impl AdapterSession {
     fn send(&mut self, line: &str) {
-        self.0.get_mut().write_all(format!("{line}\n").as_bytes()).expect("the adapter runs");
+        self.0.get_mut().write_all(format!("{line}\n").as_bytes()).expect("the adapter is running");
     }
 
     fn call(&mut self, request: &str) -> Result<Vec<i64>, CallError> {
         self.send(request);
         let mut response = String::new();
-        self.0.read_line(&mut response).expect("the adapter runs");
+        self.0.read_line(&mut response).expect("the adapter is running");
         let mut words = response.split_whitespace();
         match words.next() {
-            Some("ok") => Ok(words.map(|word| word.parse().expect("a number")).collect()),
+            Some("ok") => {
+                Ok(words.map(|word| word.parse().expect("the value is a number")).collect())
+            }
             Some("bad-version") => Err(CallError::BadVersion),
             Some("no-node") => Err(CallError::NoNode),
             Some("unknown") => Err(CallError::Unknown),

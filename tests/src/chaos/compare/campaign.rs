@@ -94,7 +94,7 @@ impl ComparisonCampaign {
     fn run_trial(&self, schedule: &FaultSchedule, subject: TestSubject, attempt: usize) -> bool {
         let directory = self.store.directory(schedule, subject, attempt);
         if directory.exists() {
-            std::fs::remove_dir_all(&directory).expect("a directory of our own");
+            std::fs::remove_dir_all(&directory).expect("the scratch directory is writable");
         }
         std::fs::create_dir_all(&directory).expect("a writable results directory");
 

@@ -75,9 +75,10 @@ impl<'a> EnsembleDeployment<'a> {
 
         for number in 1..=hosts {
             let log = logs.join(format!("server-{number}.log"));
-            std::os::unix::fs::symlink(log, deployment.file(number, "output")).expect("a new link");
+            std::os::unix::fs::symlink(log, deployment.file(number, "output"))
+                .expect("the log symlink does not exist yet");
             std::fs::write(deployment.file(number, "nsswitch"), "hosts: files\n")
-                .expect("a file of our own");
+                .expect("the scratch file is writable");
         }
         deployment.publish_names();
 
@@ -343,7 +344,7 @@ impl<'a> EnsembleDeployment<'a> {
                 .truncate(false)
                 .open(self.file(observer, "hosts"));
             file.and_then(|file| file.write_all_at(names.as_bytes(), 0))
-                .expect("a file of our own");
+                .expect("the scratch file is writable");
         }
     }
 

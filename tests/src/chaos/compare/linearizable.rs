@@ -11,7 +11,8 @@ use crate::tools;
 /// # Panics
 /// Panics if Porcupine cannot decide in time.
 pub fn check(calls: &[RegisterCall], file: &Path) -> bool {
-    std::fs::write(file, calls.iter().map(encode).collect::<String>()).expect("a file of our own");
+    std::fs::write(file, calls.iter().map(encode).collect::<String>())
+        .expect("the scratch file is writable");
     let checker = tools::installed(tools::peer_root().join("porcupine/linearizable"));
     match run(text(&checker), &[text(file)]).trim() {
         "Ok" => true,

@@ -78,5 +78,5 @@ pub(super) fn python() -> PathBuf {
 }
 
 fn path_from(variable: &str) -> PathBuf {
-    std::env::var_os(variable).expect("start it by tests/faults/chaos/compare.sh").into()
+    std::env::var_os(variable).expect("run this test through tests/faults/chaos/compare.sh").into()
 }

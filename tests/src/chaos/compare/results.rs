@@ -30,7 +30,7 @@ pub struct ResultStore {
 impl ResultStore {
     /// Opens the results for the given executable of this build.
     pub fn new(root: &Path, build: &Path) -> ResultStore {
-        let root = std::path::absolute(root).expect("a working directory");
+        let root = std::path::absolute(root).expect("the working directory exists");
         ResultStore { root, build_hash: run("sha256sum", &[text(build)])[..10].to_owned() }
     }
 
@@ -67,8 +67,8 @@ pub(super) fn write(directory: &Path, schedule: &FaultSchedule, figures: &TrialF
         contents += &(pairs.join(" ") + "\n");
     }
     let temporary = directory.join("result.tmp");
-    std::fs::write(&temporary, contents).expect("a file of our own");
-    std::fs::rename(temporary, directory.join("result")).expect("a file of our own");
+    std::fs::write(&temporary, contents).expect("the scratch file is writable");
+    std::fs::rename(temporary, directory.join("result")).expect("the scratch file is writable");
 }
 
 fn read(directory: &Path, schedule: &FaultSchedule) -> Option<TrialFigures> {

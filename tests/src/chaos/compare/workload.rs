@@ -175,7 +175,7 @@ impl EpisodeWorkload {
             .start(create, move |result| {
                 let _ = sender.send(result);
             })
-            .expect("an open client");
+            .expect("the client is open");
         let created = wait::value("the hung client has its znode", || {
             driver.process(10).expect("polling works");
             response.try_recv().ok()
