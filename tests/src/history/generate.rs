@@ -67,12 +67,12 @@ struct Client {
     /// What is on its way to the client.
     inbox: VecDeque<(Event, Option<Request>)>,
     /// Newest zxid of an answer.
-    seen: i64,
+    last_zxid: i64,
     /// What the client believes it watches.
     watches: BTreeSet<WatchKey>,
     /// Calls that were made and not answered, in order.
-    asked: VecDeque<(u64, Request)>,
-    heard_ms: i64,
+    unanswered: VecDeque<(u64, Request)>,
+    last_active_ms: i64,
 }
 
 /// The ensemble.
@@ -104,6 +104,7 @@ pub fn generate(seed: u64, size: Size) -> History {
         sessions: 0,
         calls: 0,
     };
+
     for _ in 0..size.clients {
         let client = world.new_session();
         world.clients.push(client);
@@ -118,7 +119,7 @@ pub fn generate(seed: u64, size: Size) -> History {
 fn parent_of(path: &str) -> &str {
     match path.rfind('/') {
         Some(0) | None => "/",
-        Some(at) => &path[..at],
+        Some(slash) => &path[..slash],
     }
 }
 
@@ -129,18 +130,20 @@ impl World {
 
     fn step(&mut self) {
         self.now_ms += self.rng.below(20) as i64;
-        let at = self.rng.below(self.clients.len());
+        let client_index = self.rng.below(self.clients.len());
         match self.rng.below(20) {
-            0..=5 if self.clients[at].server.is_some() => self.invoke(at),
-            0..=5 => self.attach(at),
-            6..=9 => self.serve(at),
+            0..=5 if self.clients[client_index].server.is_some() => self.invoke(client_index),
+            0..=5 => self.attach(client_index),
+            6..=9 => self.serve(client_index),
             10..=13 => {
                 let server = self.rng.below(self.servers.len());
                 self.apply(server);
             }
-            14..=18 => self.deliver(at),
-            _ if self.rng.one_in(10) => self.detach(at),
-            _ if self.rng.one_in(12) && self.clients[at].server.is_none() => self.expire(at),
+            14..=18 => self.deliver(client_index),
+            _ if self.rng.one_in(10) => self.detach(client_index),
+            _ if self.rng.one_in(12) && self.clients[client_index].server.is_none() => {
+                self.expire(client_index)
+            }
             _ if self.rng.one_in(20) => {
                 // A new leader: the epoch goes up, the counter restarts.
                 self.zxid = ((self.zxid >> 32) + 1) << 32;
@@ -152,14 +155,16 @@ impl World {
     /// Commits a txn.
     fn commit(&mut self, session: i64, cxid: i32, request: &Request) -> usize {
         self.zxid += 1;
-        let (zxid, time_ms) = (self.zxid, self.now_ms);
-        let alive = session == 0 || !self.ended(session);
+        let zxid = self.zxid;
+        let time_ms = self.now_ms;
+        let alive = session == 0 || !self.has_ended(session);
         let (changes, multi): (Vec<Change>, bool) = match request {
             Request::Change(change) => (vec![change.clone()], false),
             Request::Multi(changes) => (changes.clone(), true),
             _ => (Vec::new(), false),
         };
         let closes = matches!(request, Request::Close);
+
         let mut touches = Vec::new();
         let (kind, reply) = if !alive {
             let code = Code::SESSION_EXPIRED;
@@ -178,27 +183,29 @@ impl World {
                     for (change, answer) in changes.iter().zip(&answers) {
                         touches.extend(touch_of(change, answer));
                     }
-                    let reply = match multi {
-                        true => Reply::Multi(answers),
-                        false => Reply::Changed(answers[0].clone()),
+                    let reply = if multi {
+                        Reply::Multi(answers)
+                    } else {
+                        Reply::Changed(answers[0].clone())
                     };
                     (Kind::Write, reply)
                 }
-                Err((at, code)) => {
-                    let failed = Reply::MultiFailed(at, code);
+                Err((index, code)) => {
+                    let failed = Reply::MultiFailed(index, code);
                     (Kind::Refused(code), if multi { failed } else { Reply::Failed(code) })
                 }
             }
         };
-        let done = kind == Kind::Write;
+
+        let succeeded = kind == Kind::Write;
         let cxid = if closes { 0 } else { cxid };
         let committed = Committed { zxid, session, cxid, time_ms, kind };
-        let changes = if done { changes } else { Vec::new() };
+        let changes = if succeeded { changes } else { Vec::new() };
         self.log.push(Txn { committed, changes, reply, touches });
         self.log.len() - 1
     }
 
-    fn ended(&self, session: i64) -> bool {
+    fn has_ended(&self, session: i64) -> bool {
         let ends = |txn: &Txn| txn.committed.session == session && txn.committed.kind == Kind::End;
         self.log.iter().rev().any(ends)
     }
@@ -206,11 +213,14 @@ impl World {
     fn new_session(&mut self) -> Client {
         self.sessions += 1;
         self.zxid += 1;
-        let (session, zxid) = ((1 << 56) + self.sessions, self.zxid);
+        let session = (1 << 56) + self.sessions;
+        let zxid = self.zxid;
         let kind = Kind::Begin;
         let committed = Committed { zxid, session, cxid: 0, time_ms: self.now_ms, kind };
-        let (changes, touches) = (Vec::new(), Vec::new());
+        let changes = Vec::new();
+        let touches = Vec::new();
         self.log.push(Txn { committed, changes, reply: Reply::Done, touches });
+
         let server = self.rng.below(self.servers.len());
         while self.servers[server].applied < self.log.len() {
             self.apply(server);
@@ -222,10 +232,10 @@ impl World {
             cxid: 0,
             queue: VecDeque::new(),
             inbox: VecDeque::new(),
-            seen: 0,
+            last_zxid: 0,
             watches: BTreeSet::new(),
-            asked: VecDeque::new(),
-            heard_ms: self.now_ms,
+            unanswered: VecDeque::new(),
+            last_active_ms: self.now_ms,
         }
     }
 
@@ -241,8 +251,9 @@ impl World {
     fn change(&mut self) -> Change {
         let path = self.path();
         let data = Some(format!("{}", self.calls).into_bytes());
-        let have = self.leader.nodes.get(&path).map_or(0, |node| node.stat.version);
-        let version = *self.rng.weighted(&[(4, -1), (3, have), (1, have + 1)]);
+        let current_version = self.leader.nodes.get(&path).map_or(0, |node| node.stat.version);
+        let version =
+            *self.rng.weighted(&[(4, -1), (3, current_version), (1, current_version + 1)]);
         match self.rng.below(8) {
             0..=1 => Change::Create(Op::CREATE, path, data, 0, -1),
             2 => Change::Create(Op::CREATE2, path, data, 1, -1),
@@ -252,8 +263,8 @@ impl World {
         }
     }
 
-    fn invoke(&mut self, at: usize) {
-        if self.clients[at].queue.len() >= 4 {
+    fn invoke(&mut self, client_index: usize) {
+        if self.clients[client_index].queue.len() >= 4 {
             return;
         }
         let watch = self.rng.one_in(2);
@@ -275,48 +286,53 @@ impl World {
             19 if self.rng.one_in(20) => Request::Close,
             _ => Request::Sync,
         };
+
         self.calls += 1;
-        let (call, now_ms) = (self.calls, self.now_ms);
-        let client = &mut self.clients[at];
-        if client.asked.iter().any(|(_, asked)| matches!(asked, Request::Close)) {
+        let call = self.calls;
+        let now_ms = self.now_ms;
+        let client = &mut self.clients[client_index];
+        if client.unanswered.iter().any(|(_, request)| matches!(request, Request::Close)) {
             return;
         }
         client.cxid += 1;
-        client.heard_ms = now_ms;
-        let (session, cxid) = (client.session, client.cxid);
+        client.last_active_ms = now_ms;
+        let session = client.session;
+        let cxid = client.cxid;
         client.queue.push_back(Pending { call, request: request.clone(), cxid, txn: None });
-        client.asked.push_back((call, request.clone()));
+        client.unanswered.push_back((call, request.clone()));
         self.record(Event::Invoke { call, session, cxid, request });
     }
 
     /// The client's server takes the next step with the client's oldest request.
-    fn serve(&mut self, at: usize) {
-        let client = &self.clients[at];
+    fn serve(&mut self, client_index: usize) {
+        let client = &self.clients[client_index];
         let (Some(server), Some(head)) = (client.server, client.queue.front()) else { return };
-        let (request, cxid, session) = (head.request.clone(), head.cxid, client.session);
+        let request = head.request.clone();
+        let cxid = head.cxid;
+        let session = client.session;
         match (head.txn, &request) {
             (None, request) if request.is_write() => {
                 let txn = self.commit(session, cxid, request);
-                self.clients[at].queue[0].txn = Some(txn);
+                self.clients[client_index].queue[0].txn = Some(txn);
             }
             (None, Request::Sync) => {
                 // Everything that is committed now must be applied first.
-                self.clients[at].queue[0].txn = Some(self.log.len());
+                self.clients[client_index].queue[0].txn = Some(self.log.len());
             }
             (Some(wanted), Request::Sync) if self.servers[server].applied >= wanted => {
-                self.reply(at, Reply::Done);
+                self.reply(client_index, Reply::Done);
             }
             (Some(_), _) => {}
             (None, request) => {
-                let reply = self.read(at, server, request);
-                self.reply(at, reply);
+                let reply = self.read(client_index, server, request);
+                self.reply(client_index, reply);
             }
         }
     }
 
-    fn read(&mut self, at: usize, server: usize, request: &Request) -> Reply {
+    fn read(&mut self, client_index: usize, server: usize, request: &Request) -> Reply {
         let (path, watch) = request.read_path().expect("a read");
-        let session = self.clients[at].session;
+        let session = self.clients[client_index].session;
         let server = &mut self.servers[server];
         let key = if path == "/" { "" } else { path };
         let reply = match (server.model.stat(key), request) {
@@ -329,45 +345,49 @@ impl World {
             }
             (Some(stat), _) => Reply::Stat(stat),
         };
-        if let Some(kind) = watch.then(|| watch_of(request, &reply)).flatten() {
+        if watch && let Some(kind) = watch_of(request, &reply) {
             server.watches.entry((path.to_owned(), kind)).or_default().insert(session);
         }
         reply
     }
 
     /// Answers the client's oldest request.
-    fn reply(&mut self, at: usize, reply: Reply) {
-        let server = self.clients[at].server.expect("who asks is attached");
+    fn reply(&mut self, client_index: usize, reply: Reply) {
+        let server = self.clients[client_index].server.expect("who asks is attached");
         let applied = self.servers[server].applied;
         let zxid = applied.checked_sub(1).map_or(0, |last| self.log[last].committed.zxid);
-        let pending = self.clients[at].queue.pop_front().expect("it asked");
+        let pending = self.clients[client_index].queue.pop_front().expect("it asked");
         let event = Event::Return { call: pending.call, zxid, reply };
-        self.clients[at].inbox.push_back((event, Some(pending.request)));
+        self.clients[client_index].inbox.push_back((event, Some(pending.request)));
     }
 
     /// A server applies the next txn: watches fire, then its writer is answered.
     fn apply(&mut self, server: usize) {
-        let at = self.servers[server].applied;
-        let Some(txn) = self.log.get(at) else { return };
+        let log_index = self.servers[server].applied;
+        let Some(txn) = self.log.get(log_index) else { return };
         let Committed { zxid, session, time_ms, ref kind, .. } = txn.committed;
-        let (touches, reply) = (txn.touches.clone(), txn.reply.clone());
-        let place = &mut self.servers[server];
-        place.applied = at + 1;
+        let touches = txn.touches.clone();
+        let reply = txn.reply.clone();
+        let replica = &mut self.servers[server];
+        replica.applied = log_index + 1;
         if *kind == Kind::End {
-            place.model.close_session(session, zxid);
+            replica.model.close_session(session, zxid);
         }
         for change in &txn.changes {
-            place.model.change(change, session, zxid, time_ms).expect("the leader did it");
+            replica.model.change(change, session, zxid, time_ms).expect("the leader did it");
         }
+
         for (path, touch) in touches {
             self.fire(server, &path, touch, zxid);
         }
+
         let client = self.clients.iter().position(|client| client.session == session);
-        let Some(client) = client.filter(|at| self.clients[*at].server == Some(server)) else {
+        let Some(client) = client.filter(|index| self.clients[*index].server == Some(server))
+        else {
             return;
         };
         let head = self.clients[client].queue.front();
-        if head.is_some_and(|head| head.request.is_write() && head.txn == Some(at)) {
+        if head.is_some_and(|head| head.request.is_write() && head.txn == Some(log_index)) {
             self.reply(client, reply);
         }
     }
@@ -380,14 +400,16 @@ impl World {
         };
         let mut watchers = BTreeSet::new();
         for kind in kinds {
-            let gone = self.servers[server].watches.remove(&(path.to_owned(), *kind));
-            watchers.extend(gone.unwrap_or_default());
+            let removed = self.servers[server].watches.remove(&(path.to_owned(), *kind));
+            watchers.extend(removed.unwrap_or_default());
         }
-        let told = self.rng.one_in(2).then_some(zxid);
+
+        let event_zxid = self.rng.one_in(2).then_some(zxid);
         for client in &mut self.clients {
             if client.server == Some(server) && watchers.contains(&client.session) {
-                let (session, path) = (client.session, path.to_owned());
-                let event = Event::Watch { session, zxid: told, touch, path };
+                let session = client.session;
+                let path = path.to_owned();
+                let event = Event::Watch { session, zxid: event_zxid, touch, path };
                 client.inbox.push_back((event, None));
             }
         }
@@ -397,9 +419,9 @@ impl World {
     }
 
     /// The client hears the next thing.
-    fn deliver(&mut self, at: usize) {
-        let Some((event, request)) = self.clients[at].inbox.pop_front() else { return };
-        let client = &mut self.clients[at];
+    fn deliver(&mut self, client_index: usize) {
+        let Some((event, request)) = self.clients[client_index].inbox.pop_front() else { return };
+        let client = &mut self.clients[client_index];
         match &event {
             Event::Watch { touch, path, .. } => {
                 let kinds: &[Watch] = match touch {
@@ -412,48 +434,52 @@ impl World {
                 }
             }
             Event::Return { zxid, reply, .. } => {
-                client.asked.pop_front();
-                client.seen = client.seen.max(*zxid);
+                client.unanswered.pop_front();
+                client.last_zxid = client.last_zxid.max(*zxid);
                 let request = request.as_ref().expect("answers come with their request");
                 if let Some((path, true)) = request.read_path() {
-                    client.watches.extend(watch_of(request, reply).map(|w| (path.to_owned(), w)));
+                    client
+                        .watches
+                        .extend(watch_of(request, reply).map(|kind| (path.to_owned(), kind)));
                 }
             }
             _ => {}
         }
+
         self.record(event);
         if matches!(request, Some(Request::Close)) {
-            self.gone(at);
+            self.replace_session(client_index);
         }
     }
 
     /// The session is over; the client comes back with another.
-    fn gone(&mut self, at: usize) {
-        let session = self.clients[at].session;
+    fn replace_session(&mut self, client_index: usize) {
+        let session = self.clients[client_index].session;
         for server in &mut self.servers {
-            server.watches.values_mut().for_each(|watchers| {
+            for watchers in server.watches.values_mut() {
                 watchers.remove(&session);
-            });
+            }
         }
-        self.clients[at] = self.new_session();
+        self.clients[client_index] = self.new_session();
     }
 
-    fn detach(&mut self, at: usize) {
-        let session = self.clients[at].session;
-        let Some(server) = self.clients[at].server.take() else { return };
-        let watches = self.servers[server].watches.values_mut();
-        watches.for_each(|watchers| {
+    fn detach(&mut self, client_index: usize) {
+        let session = self.clients[client_index].session;
+        let Some(server) = self.clients[client_index].server.take() else { return };
+        for watchers in self.servers[server].watches.values_mut() {
             watchers.remove(&session);
-        });
+        }
+
         // What was sent before the cut may have come or not.
-        while !self.clients[at].inbox.is_empty() && self.rng.one_in(2) {
-            self.deliver(at);
-            if self.clients[at].session != session {
+        while !self.clients[client_index].inbox.is_empty() && self.rng.one_in(2) {
+            self.deliver(client_index);
+            if self.clients[client_index].session != session {
                 return;
             }
         }
+
         // What was asked for may be done or not.
-        let queue = std::mem::take(&mut self.clients[at].queue);
+        let queue = std::mem::take(&mut self.clients[client_index].queue);
         for pending in queue {
             let write = pending.request.is_write() && pending.txn.is_none();
             if write && self.rng.one_in(2) {
@@ -462,65 +488,78 @@ impl World {
                 break;
             }
         }
-        let client = &mut self.clients[at];
+
+        let client = &mut self.clients[client_index];
         client.inbox.clear();
-        client.asked.clear();
+        client.unanswered.clear();
         self.record(Event::Detached { session });
     }
 
-    fn expire(&mut self, at: usize) {
-        self.now_ms = self.now_ms.max(self.clients[at].heard_ms + TIMEOUT_MS);
-        let session = self.clients[at].session;
-        if !self.ended(session) {
+    fn expire(&mut self, client_index: usize) {
+        self.now_ms = self.now_ms.max(self.clients[client_index].last_active_ms + TIMEOUT_MS);
+        let session = self.clients[client_index].session;
+        if !self.has_ended(session) {
             self.commit(session, 0, &Request::Close);
         }
     }
 
     /// A client reconnects, to a server that is not older than the last zxid that it saw.
-    fn attach(&mut self, at: usize) {
-        let (session, seen) = (self.clients[at].session, self.clients[at].seen);
-        if self.ended(session) {
+    fn attach(&mut self, client_index: usize) {
+        let session = self.clients[client_index].session;
+        let last_zxid = self.clients[client_index].last_zxid;
+        if self.has_ended(session) {
             self.record(Event::Expired { session });
-            return self.gone(at);
+            self.replace_session(client_index);
+            return;
         }
+
         let server = self.rng.below(self.servers.len());
         let last = |world: &World| world.servers[server].applied.checked_sub(1);
-        while last(self).is_none_or(|last| self.log[last].committed.zxid < seen) {
+        while last(self).is_none_or(|last| self.log[last].committed.zxid < last_zxid) {
             if self.servers[server].applied == self.log.len() {
                 break;
             }
             self.apply(server);
         }
+
         self.record(Event::Attached { session, timeout_ms: TIMEOUT_MS });
-        self.clients[at].server = Some(server);
-        self.clients[at].heard_ms = self.now_ms;
-        for (path, kind) in self.clients[at].watches.clone() {
-            self.catch_up(at, server, path, kind, seen);
+        self.clients[client_index].server = Some(server);
+        self.clients[client_index].last_active_ms = self.now_ms;
+        for (path, kind) in self.clients[client_index].watches.clone() {
+            self.restore_watch(client_index, server, path, kind, last_zxid);
         }
     }
 
     /// Handles one watch as setWatches does: it fires at once, or is set again.
-    fn catch_up(&mut self, at: usize, server: usize, path: String, kind: Watch, seen: i64) {
+    fn restore_watch(
+        &mut self,
+        client_index: usize,
+        server: usize,
+        path: String,
+        kind: Watch,
+        last_zxid: i64,
+    ) {
         let key = if path == "/" { "" } else { path.as_str() };
         let stat: Option<Stat> = self.servers[server].model.stat(key);
         let touch = match (kind, stat) {
             (Watch::Exists, Some(_)) => Some(Touch::Created),
             (Watch::Exists, None) => None,
             (_, None) => Some(Touch::Deleted),
-            (Watch::Data, Some(stat)) => (stat.mzxid > seen).then_some(Touch::Data),
-            (Watch::Children, Some(stat)) => (stat.pzxid > seen).then_some(Touch::Children),
+            (Watch::Data, Some(stat)) => (stat.mzxid > last_zxid).then_some(Touch::Data),
+            (Watch::Children, Some(stat)) => (stat.pzxid > last_zxid).then_some(Touch::Children),
         };
-        let session = self.clients[at].session;
+
+        let session = self.clients[client_index].session;
         match touch {
             Some(touch) => {
                 let event = Event::Watch { session, zxid: None, touch, path: path.clone() };
                 // One event reports the deletion, whichever watches were set.
-                let told = self.clients[at].inbox.iter().any(|(event, _)| {
-                    matches!(event, Event::Watch { path: p, touch: t, .. }
-                        if *p == path && *t == touch)
+                let is_queued = self.clients[client_index].inbox.iter().any(|(event, _)| {
+                    matches!(event, Event::Watch { path: queued_path, touch: queued_touch, .. }
+                        if *queued_path == path && *queued_touch == touch)
                 });
-                if !told {
-                    self.clients[at].inbox.push_back((event, None));
+                if !is_queued {
+                    self.clients[client_index].inbox.push_back((event, None));
                 }
             }
             None => {

@@ -53,13 +53,10 @@ impl std::ops::AddAssign for Summary {
 /// Checks a history. The error lists what is wrong with it, at most
 /// [`record::ANOMALIES_MAX`] of each kind.
 pub fn check(history: &History, promises: &Promises) -> Result<Summary, Vec<Anomaly>> {
-    let calls = match record::Calls::of(history) {
-        Ok(calls) => calls,
-        Err(anomaly) => return Err(vec![anomaly]),
-    };
-    let mut found = record::Found::default();
-    let replayed = replay::replay(history, &calls, &mut found);
-    let watches = sessions::scan(history, promises, &calls, &replayed, &mut found);
+    let calls = record::Calls::of(history).map_err(|anomaly| vec![anomaly])?;
+    let mut anomalies = record::Found::default();
+    let replayed = replay::replay(history, &calls, &mut anomalies);
+    let watches = sessions::scan(history, promises, &calls, &replayed, &mut anomalies);
     let summary = Summary {
         calls: calls.list.len(),
         unknown: calls.list.iter().filter(|call| call.returned.is_none()).count(),
@@ -68,5 +65,5 @@ pub fn check(history: &History, promises: &Promises) -> Result<Summary, Vec<Anom
         watches,
         ..Summary::default()
     };
-    found.finish().map(|()| summary)
+    anomalies.finish().map(|()| summary)
 }

@@ -100,7 +100,7 @@ pub const PLANTS: &[(Plant, Rule)] = &[
 
 /// Plants an anomaly; `None` when there is no place for it.
 pub fn plant(history: &History, kind: Plant, rng: &mut Rng) -> Option<History> {
-    let mut out = history.clone();
+    let mut mutated = history.clone();
     let calls = Calls::of(history).expect("a correct history");
     match kind {
         Plant::LostWrite
@@ -109,34 +109,34 @@ pub fn plant(history: &History, kind: Plant, rng: &mut Rng) -> Option<History> {
         | Plant::LogDisorder
         | Plant::LostEnd
         | Plant::EarlyExpiry
-        | Plant::WriteAfterEnd => in_log(&mut out, history, &calls, kind, rng)?,
-        Plant::SwappedWrites => swap_writes(&mut out, history, &calls, rng)?,
+        | Plant::WriteAfterEnd => plant_in_log(&mut mutated, history, &calls, kind, rng)?,
+        Plant::SwappedWrites => swap_writes(&mut mutated, history, &calls, rng)?,
         Plant::BackInTime
         | Plant::AnswerDisorder
         | Plant::LostEvent
         | Plant::LateEvent
         | Plant::TwiceToldEvent
         | Plant::WrongEvent
-        | Plant::FalseExpiry => in_time(&mut out, history, &calls, kind, rng)?,
-        Plant::StaleSync => stale_sync(&mut out, history, &calls, rng)?,
-        Plant::WrongTime => wrong_time(&mut out, history, rng)?,
-        _ => in_answer(&mut out, history, &calls, kind, rng)?,
+        | Plant::FalseExpiry => plant_in_timeline(&mut mutated, history, &calls, kind, rng)?,
+        Plant::StaleSync => stale_sync(&mut mutated, history, &calls, rng)?,
+        Plant::WrongTime => wrong_time(&mut mutated, history, rng)?,
+        _ => plant_in_reply(&mut mutated, history, &calls, kind, rng)?,
     }
-    Some(out)
+    Some(mutated)
 }
 
-fn one<T: Copy>(rng: &mut Rng, list: impl Iterator<Item = T>) -> Option<T> {
+fn pick_random<T: Copy>(rng: &mut Rng, list: impl Iterator<Item = T>) -> Option<T> {
     let list: Vec<T> = list.collect();
     if list.is_empty() { None } else { Some(*rng.pick(&list)) }
 }
 
 fn returned<'a>(calls: &Calls<'a>, txn: &Committed) -> Option<Call<'a>> {
-    let at = calls.by_cxid.get(&(txn.session, txn.cxid))?;
-    Some(calls.list[*at]).filter(|call| call.returned.is_some())
+    let index = calls.by_cxid.get(&(txn.session, txn.cxid))?;
+    Some(calls.list[*index]).filter(|call| call.returned.is_some())
 }
 
-fn in_log(
-    out: &mut History,
+fn plant_in_log(
+    mutated: &mut History,
     history: &History,
     calls: &Calls<'_>,
     kind: Plant,
@@ -146,53 +146,72 @@ fn in_log(
     let last = history.txns.last()?.zxid;
     match kind {
         Plant::LostWrite => {
-            let fits = |txn: &Committed| txn.kind == Kind::Write && returned(calls, txn).is_some();
-            let at = one(rng, txns.filter(|(_, txn)| fits(txn)).map(|(at, _)| at))?;
-            out.txns.remove(at);
+            let is_candidate =
+                |txn: &Committed| txn.kind == Kind::Write && returned(calls, txn).is_some();
+            let index = pick_random(
+                rng,
+                txns.filter(|(_, txn)| is_candidate(txn)).map(|(index, _)| index),
+            )?;
+            mutated.txns.remove(index);
         }
         Plant::DoneTwice => {
-            let at = one(rng, txns.filter(|(_, t)| t.kind == Kind::Write).map(|(at, _)| at))?;
-            out.txns.push(Committed { zxid: last + 1, ..history.txns[at].clone() });
+            let index = pick_random(
+                rng,
+                txns.filter(|(_, txn)| txn.kind == Kind::Write).map(|(index, _)| index),
+            )?;
+            mutated.txns.push(Committed { zxid: last + 1, ..history.txns[index].clone() });
         }
         Plant::Invented => {
-            let at = one(rng, txns.filter(|(_, t)| t.kind == Kind::Write).map(|(at, _)| at))?;
-            let twin = history.txns[at].clone();
-            out.txns.push(Committed { zxid: last + 1, cxid: i32::MAX, ..twin });
+            let index = pick_random(
+                rng,
+                txns.filter(|(_, txn)| txn.kind == Kind::Write).map(|(index, _)| index),
+            )?;
+            let twin = history.txns[index].clone();
+            mutated.txns.push(Committed { zxid: last + 1, cxid: i32::MAX, ..twin });
         }
         Plant::LogDisorder => {
-            let at = rng.below(history.txns.len() - 1);
-            out.txns.swap(at, at + 1);
+            let index = rng.below(history.txns.len() - 1);
+            mutated.txns.swap(index, index + 1);
         }
         Plant::LostEnd => {
-            let told = history.entries.iter().filter_map(|entry| match entry.event {
+            let expired = history.entries.iter().filter_map(|entry| match entry.event {
                 Event::Expired { session } => Some(session),
                 _ => None,
             });
-            let session = one(rng, told)?;
-            out.txns.retain(|txn| txn.session != session || txn.kind != Kind::End);
+            let session = pick_random(rng, expired)?;
+            mutated.txns.retain(|txn| txn.session != session || txn.kind != Kind::End);
         }
         Plant::EarlyExpiry => {
             let closes = |session: i64| {
                 let mut list = calls.list.iter().filter(|call| call.session == session);
                 list.any(|call| matches!(call.request, Request::Close))
             };
-            let heard = |session: i64| {
+            let was_answered = |session: i64| {
                 let mut list = calls.list.iter().filter(|call| call.session == session);
                 list.any(|call| call.returned.is_some_and(|(zxid, _)| zxid > 0))
             };
-            let fits =
-                |t: &Committed| t.kind == Kind::End && !closes(t.session) && heard(t.session);
-            let at = one(rng, txns.filter(|(_, txn)| fits(txn)).map(|(at, _)| at))?;
-            out.txns[at].time_ms = 0;
+            let is_candidate = |txn: &Committed| {
+                txn.kind == Kind::End && !closes(txn.session) && was_answered(txn.session)
+            };
+            let index = pick_random(
+                rng,
+                txns.filter(|(_, txn)| is_candidate(txn)).map(|(index, _)| index),
+            )?;
+            mutated.txns[index].time_ms = 0;
         }
         _ => {
             // A session's end replaces a refused write that was never answered.
-            let unheard =
-                |t: &Committed| matches!(t.kind, Kind::Refused(_)) && returned(calls, t).is_none();
-            let at = one(rng, txns.filter(|(_, txn)| unheard(txn)).map(|(at, _)| at))?;
-            let later = history.txns[at..].iter().filter(|txn| txn.kind == Kind::Write);
-            let session = one(rng, later.map(|txn| txn.session))?;
-            out.txns[at] = Committed { session, cxid: 0, kind: Kind::End, ..out.txns[at] };
+            let is_unanswered = |txn: &Committed| {
+                matches!(txn.kind, Kind::Refused(_)) && returned(calls, txn).is_none()
+            };
+            let index = pick_random(
+                rng,
+                txns.filter(|(_, txn)| is_unanswered(txn)).map(|(index, _)| index),
+            )?;
+            let later = history.txns[index..].iter().filter(|txn| txn.kind == Kind::Write);
+            let session = pick_random(rng, later.map(|txn| txn.session))?;
+            mutated.txns[index] =
+                Committed { session, cxid: 0, kind: Kind::End, ..mutated.txns[index] };
         }
     }
     Some(())
@@ -200,39 +219,43 @@ fn in_log(
 
 /// Exchanges the zxids of two writes of which one was answered before the other was asked for.
 fn swap_writes(
-    out: &mut History,
+    mutated: &mut History,
     history: &History,
     calls: &Calls<'_>,
     rng: &mut Rng,
 ) -> Option<()> {
-    let mut done: Vec<(usize, u64, i64)> = Vec::new();
-    let mut made: BTreeMap<u64, usize> = BTreeMap::new();
-    for (at, entry) in history.entries.iter().enumerate() {
+    let mut completed: Vec<(usize, u64, i64)> = Vec::new();
+    let mut invoked_at: BTreeMap<u64, usize> = BTreeMap::new();
+    for (index, entry) in history.entries.iter().enumerate() {
         match &entry.event {
-            Event::Invoke { call, .. } => drop(made.insert(*call, at)),
+            Event::Invoke { call, .. } => {
+                invoked_at.insert(*call, index);
+            }
             Event::Return { call, zxid, reply: Reply::Changed(_) } => {
-                done.push((at, *call, *zxid));
+                completed.push((index, *call, *zxid));
             }
             _ => {}
         }
     }
-    let (first_at, first, first_zxid) = one(rng, done.iter().copied())?;
-    let later = done.iter().filter(|(_, call, _)| made[call] > first_at).copied();
-    let (_, second, second_zxid) = one(rng, later)?;
-    for entry in &mut out.entries {
+
+    let (first_at, first, first_zxid) = pick_random(rng, completed.iter().copied())?;
+    let later = completed.iter().filter(|(_, call, _)| invoked_at[call] > first_at).copied();
+    let (_, second, second_zxid) = pick_random(rng, later)?;
+    for entry in &mut mutated.entries {
         if let Event::Return { call, zxid, .. } = &mut entry.event {
-            match *call {
-                c if c == first => *zxid = second_zxid,
-                c if c == second => *zxid = first_zxid,
-                _ => {}
+            if *call == first {
+                *zxid = second_zxid;
+            } else if *call == second {
+                *zxid = first_zxid;
             }
         }
     }
+
     let key = |call: u64| {
         let call = &calls.list[calls.by_number[&call]];
         (call.session, call.cxid)
     };
-    for txn in &mut out.txns {
+    for txn in &mut mutated.txns {
         if txn.zxid == first_zxid {
             (txn.session, txn.cxid) = key(second);
         } else if txn.zxid == second_zxid {
@@ -256,28 +279,33 @@ fn reply_at(entry: &mut Entry) -> Option<&mut Reply> {
     }
 }
 
-fn wrong_time(out: &mut History, history: &History, rng: &mut Rng) -> Option<()> {
-    let mut told: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
-    for (at, entry) in out.entries.iter_mut().enumerate() {
+fn wrong_time(mutated: &mut History, history: &History, rng: &mut Rng) -> Option<()> {
+    let mut entries_by_czxid: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
+    for (index, entry) in mutated.entries.iter_mut().enumerate() {
         if let Some(stat) = reply_at(entry).and_then(stat_of).filter(|stat| stat.czxid > 0) {
-            told.entry(stat.czxid).or_default().push(at);
+            entries_by_czxid.entry(stat.czxid).or_default().push(index);
         }
     }
-    let at = one(rng, told.values().filter(|list| list.len() > 1).flatten().copied())?;
-    assert!(at < history.entries.len());
-    stat_of(reply_at(&mut out.entries[at])?)?.ctime_ms += 1;
+    let index = pick_random(
+        rng,
+        entries_by_czxid.values().filter(|list| list.len() > 1).flatten().copied(),
+    )?;
+    assert!(index < history.entries.len());
+    stat_of(reply_at(&mut mutated.entries[index])?)?.ctime_ms += 1;
     Some(())
 }
 
 /// Changes what a call was answered; false when the kind does not fit.
-fn spoil(kind: Plant, request: &Request, reply: &mut Reply) -> bool {
+fn corrupt_reply(kind: Plant, request: &Request, reply: &mut Reply) -> bool {
     match (kind, reply) {
         (Plant::WrongData, Reply::Data(Some(data), _)) => data.push(b'!'),
         (Plant::WrongVersion, reply) => match stat_of(reply) {
             Some(stat) => stat.version += 1,
             None => return false,
         },
-        (Plant::WrongChildren, Reply::Children(names, _)) => drop(names.insert("ghost".into())),
+        (Plant::WrongChildren, Reply::Children(names, _)) => {
+            names.insert("ghost".into());
+        }
         (Plant::LostZnode, reply @ (Reply::Data(..) | Reply::Stat(_) | Reply::Children(..))) => {
             *reply = Reply::Failed(Code::NO_NODE);
         }
@@ -292,35 +320,38 @@ fn spoil(kind: Plant, request: &Request, reply: &mut Reply) -> bool {
             let last = path.pop().expect("not empty");
             path.push(if last == '9' { '0' } else { (last as u8 + 1) as char });
         }
-        (Plant::PartialMulti, Reply::Multi(list)) => drop(list.pop()),
+        (Plant::PartialMulti, Reply::Multi(answers)) => {
+            answers.pop();
+        }
         (Plant::WrongError, Reply::Failed(code)) if request.is_write() => {
             *code = if *code == Code::NO_NODE { Code::NOT_EMPTY } else { Code::NO_NODE };
         }
-        (Plant::WrongError, Reply::MultiFailed(at, _)) => *at += 1,
+        (Plant::WrongError, Reply::MultiFailed(index, _)) => *index += 1,
         _ => return false,
     }
     true
 }
 
-fn in_answer(
-    out: &mut History,
+fn plant_in_reply(
+    mutated: &mut History,
     history: &History,
     calls: &Calls<'_>,
     kind: Plant,
     rng: &mut Rng,
 ) -> Option<()> {
-    let fits = |entry: &Entry| match &entry.event {
+    let is_candidate = |entry: &Entry| match &entry.event {
         Event::Return { call, reply, .. } => {
             let request = calls.list[calls.by_number[call]].request;
             let expired = *reply == Reply::Failed(Code::SESSION_EXPIRED);
-            !expired && spoil(kind, request, &mut reply.clone())
+            !expired && corrupt_reply(kind, request, &mut reply.clone())
         }
         _ => false,
     };
     let entries = history.entries.iter().enumerate();
-    let at = one(rng, entries.filter(|(_, entry)| fits(entry)).map(|(at, _)| at))?;
-    let Event::Return { call, reply, .. } = &mut out.entries[at].event else { return None };
-    spoil(kind, calls.list[calls.by_number[call]].request, reply);
+    let index =
+        pick_random(rng, entries.filter(|(_, entry)| is_candidate(entry)).map(|(index, _)| index))?;
+    let Event::Return { call, reply, .. } = &mut mutated.entries[index].event else { return None };
+    corrupt_reply(kind, calls.list[calls.by_number[call]].request, reply);
     Some(())
 }
 
@@ -345,20 +376,20 @@ fn pairs(
     second: impl Fn(&Event, &Event) -> bool,
 ) -> Vec<(usize, usize)> {
     let mut open: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
-    let mut found = Vec::new();
-    for (at, Entry { event, .. }) in history.entries.iter().enumerate() {
+    let mut matched = Vec::new();
+    for (index, Entry { event, .. }) in history.entries.iter().enumerate() {
         let list = open.entry(session_of(calls, event)).or_default();
         if matches!(event, Event::Detached { .. }) {
             list.clear();
         }
         let paired = |from: &usize| second(&history.entries[*from].event, event);
-        found.extend(list.iter().filter(|from| paired(from)).map(|from| (*from, at)));
+        matched.extend(list.iter().filter(|from| paired(from)).map(|from| (*from, index)));
         list.retain(|from| !paired(from));
         if first(event) {
-            list.push(at);
+            list.push(index);
         }
     }
-    found
+    matched
 }
 
 /// Whether this is an answer, other than an error that comes without a txn.
@@ -367,14 +398,14 @@ fn answered(event: &Event) -> bool {
         if *zxid > 0 && !matches!(reply, Reply::Failed(_)))
 }
 
-fn in_time(
-    out: &mut History,
+fn plant_in_timeline(
+    mutated: &mut History,
     history: &History,
     calls: &Calls<'_>,
     kind: Plant,
     rng: &mut Rng,
 ) -> Option<()> {
-    let number = |at: usize| match history.entries[at].event {
+    let number = |index: usize| match history.entries[index].event {
         Event::Return { call, .. } => call,
         _ => 0,
     };
@@ -384,36 +415,38 @@ fn in_time(
         let mut before = history.entries[..*from].iter().map(|entry| &entry.event);
         before.any(|event| matches!(event, Event::Invoke { call, .. } if *call == second))
     };
+
     match kind {
         Plant::BackInTime => {
             let list = pairs(history, calls, answered, |_, to| answered(to));
-            let (from, to) = one(rng, list.into_iter())?;
+            let (from, to) = pick_random(rng, list.into_iter())?;
             let Event::Return { zxid: before, .. } = history.entries[from].event else {
                 return None;
             };
-            let Event::Return { zxid, .. } = &mut out.entries[to].event else { return None };
+            let Event::Return { zxid, .. } = &mut mutated.entries[to].event else { return None };
             *zxid = before - 1;
         }
         Plant::AnswerDisorder => {
             let list = pairs(history, calls, answered, |_, to| answered(to));
-            let (from, to) = one(rng, list.into_iter().filter(overlap))?;
-            out.entries.swap(from, to);
+            let (from, to) = pick_random(rng, list.into_iter().filter(overlap))?;
+            mutated.entries.swap(from, to);
         }
         Plant::FalseExpiry => {
-            let ended =
-                |name: i64| history.txns.iter().any(|t| t.session == name && t.kind == Kind::End);
+            let ended = |session_id: i64| {
+                history.txns.iter().any(|txn| txn.session == session_id && txn.kind == Kind::End)
+            };
             let sessions = calls.list.iter().map(|call| call.session);
-            let session = one(rng, sessions.filter(|session| !ended(*session)))?;
+            let session = pick_random(rng, sessions.filter(|session| !ended(*session)))?;
             let at_ms = history.entries.last()?.at_ms;
-            out.entries.push(Entry { at_ms, event: Event::Expired { session } });
+            mutated.entries.push(Entry { at_ms, event: Event::Expired { session } });
         }
-        _ => return in_events(out, history, calls, kind, rng),
+        _ => return plant_in_watch_events(mutated, history, calls, kind, rng),
     }
     Some(())
 }
 
-fn in_events(
-    out: &mut History,
+fn plant_in_watch_events(
+    mutated: &mut History,
     history: &History,
     calls: &Calls<'_>,
     kind: Plant,
@@ -429,32 +462,33 @@ fn in_events(
     };
     // Before a connection's first answer, it is unknown since when a watch is set again.
     let settled = |(from, _): &(usize, usize)| {
-        let name = session_of(calls, &history.entries[*from].event);
+        let session_id = session_of(calls, &history.entries[*from].event);
         let before = history.entries[..*from].iter().rev().map(|entry| &entry.event);
-        let mut own = before.filter(|event| session_of(calls, event) == name);
+        let mut own = before.filter(|event| session_of(calls, event) == session_id);
         own.find_map(|event| match event {
             Event::Attached { .. } => Some(false),
             event => answered(event).then_some(true),
         }) == Some(true)
     };
+
     let events = history.entries.iter().enumerate();
     let events = events.filter(|(_, entry)| matches!(entry.event, Event::Watch { .. }));
     match kind {
         Plant::LostEvent | Plant::LateEvent => {
             let list = pairs(history, calls, fired, shows);
-            let (from, to) = one(rng, list.into_iter().filter(settled))?;
-            let entry = out.entries.remove(from);
+            let (from, to) = pick_random(rng, list.into_iter().filter(settled))?;
+            let entry = mutated.entries.remove(from);
             if kind == Plant::LateEvent {
-                out.entries.insert(to, entry);
+                mutated.entries.insert(to, entry);
             }
         }
         Plant::TwiceToldEvent => {
-            let at = one(rng, events.map(|(at, _)| at))?;
-            out.entries.insert(at, history.entries[at].clone());
+            let index = pick_random(rng, events.map(|(index, _)| index))?;
+            mutated.entries.insert(index, history.entries[index].clone());
         }
         _ => {
-            let at = one(rng, events.map(|(at, _)| at))?;
-            let Event::Watch { path, .. } = &mut out.entries[at].event else { return None };
+            let index = pick_random(rng, events.map(|(index, _)| index))?;
+            let Event::Watch { path, .. } = &mut mutated.entries[index].event else { return None };
             path.push_str("/nobody");
         }
     }
@@ -471,56 +505,61 @@ struct Synced {
     /// Newest zxid that any client had seen when it was called.
     floor: i64,
     /// The index of its answer, while the next event of the session is awaited.
-    at: Option<usize>,
+    index: Option<usize>,
 }
 
 /// Answers a sync, and the read after it, as of before the sync was called; the znode that is read
 /// has not changed since, so only the zxid reveals it.
 fn stale_sync(
-    out: &mut History,
+    mutated: &mut History,
     history: &History,
     calls: &Calls<'_>,
     rng: &mut Rng,
 ) -> Option<()> {
     let replayed: Replayed = replay(history, calls, &mut Found::default());
-    let mut places = Vec::new();
+    let mut candidates = Vec::new();
     let mut sessions: BTreeMap<i64, Synced> = BTreeMap::new();
     let mut floors: BTreeMap<u64, i64> = BTreeMap::new();
     let mut seen = 0;
-    for (at, Entry { event, .. }) in history.entries.iter().enumerate() {
-        let name = session_of(calls, event);
-        let session = sessions.entry(name).or_default();
+    for (index, Entry { event, .. }) in history.entries.iter().enumerate() {
+        let session_id = session_of(calls, event);
+        let session = sessions.entry(session_id).or_default();
         match event {
-            Event::Invoke { call, .. } => drop(floors.insert(*call, seen)),
+            Event::Invoke { call, .. } => {
+                floors.insert(*call, seen);
+            }
             Event::Return { call, zxid, .. } => {
                 seen = seen.max(*zxid);
                 let request = calls.list[calls.by_number[call]].request;
-                let quiet = |path: &str, from: i64| {
+                let is_unchanged = |path: &str, from: i64| {
                     let list = replayed.touches.get(path).map_or(&[][..], Vec::as_slice);
                     !list.iter().any(|(touch, _)| *touch > from && touch <= zxid)
                 };
-                if let (Some((path, false)), Some(sync)) = (request.read_path(), session.at)
+                if let (Some((path, false)), Some(sync)) = (request.read_path(), session.index)
                     && session.before < session.floor
                     && session.before > 0
-                    && quiet(path, session.before)
+                    && is_unchanged(path, session.before)
                 {
-                    places.push((sync, at, session.before));
+                    candidates.push((sync, index, session.before));
                 }
-                session.at = None;
+                session.index = None;
                 if matches!(request, Request::Sync) {
-                    (session.at, session.floor) = (Some(at), floors[call]);
-                    (session.before, session.newest) = (session.newest, *zxid);
+                    session.index = Some(index);
+                    session.floor = floors[call];
+                    session.before = session.newest;
+                    session.newest = *zxid;
                 } else {
                     session.newest = session.newest.max(*zxid);
                 }
             }
             // A watch event in between would reveal the age of the answer, too.
-            _ => session.at = None,
+            _ => session.index = None,
         }
     }
-    let (sync, read, old) = one(rng, places.into_iter())?;
-    for at in [sync, read] {
-        let Event::Return { zxid, .. } = &mut out.entries[at].event else { return None };
+
+    let (sync, read, old) = pick_random(rng, candidates.into_iter())?;
+    for index in [sync, read] {
+        let Event::Return { zxid, .. } = &mut mutated.entries[index].event else { return None };
         *zxid = old;
     }
     Some(())

@@ -65,19 +65,19 @@ pub(super) struct Operation {
 
 pub(super) const NEVER: usize = usize::MAX;
 
-fn fits(version: i32, node: &Node) -> bool {
+fn version_matches(version: i32, node: &Node) -> bool {
     version == -1 || version == node.version
 }
 
 /// The state after a successful act; `None` when it cannot have succeeded.
-fn done(state: State, act: Act, shown: Option<i32>) -> Option<State> {
+fn apply_success(state: State, act: Act, reply_version: Option<i32>) -> Option<State> {
     let next = match (act, state) {
         (Act::Create { data, owner }, None) => Some(Node { data, version: 0, owner }),
-        (Act::Delete { version }, Some(node)) if fits(version, &node) => None,
-        (Act::Set { data, version }, Some(node)) if fits(version, &node) => {
+        (Act::Delete { version }, Some(node)) if version_matches(version, &node) => None,
+        (Act::Set { data, version }, Some(node)) if version_matches(version, &node) => {
             Some(Node { data, version: node.version.wrapping_add(1), ..node })
         }
-        (Act::Check { version }, Some(node)) if fits(version, &node) => state,
+        (Act::Check { version }, Some(node)) if version_matches(version, &node) => state,
         (Act::Ends(owner), _) => state.filter(|node| node.owner != owner),
         (Act::Read(seen), _) => {
             let same = match (seen, state) {
@@ -91,12 +91,13 @@ fn done(state: State, act: Act, shown: Option<i32>) -> Option<State> {
         }
         _ => return None,
     };
-    let told = shown.is_none_or(|shown| next.is_some_and(|node| node.version == shown));
-    told.then_some(next)
+    let matches_reply = reply_version
+        .is_none_or(|reply_version| next.is_some_and(|node| node.version == reply_version));
+    matches_reply.then_some(next)
 }
 
 /// Whether a failure is what this state leads to.
-fn fails(state: State, act: Act, code: Code) -> bool {
+fn can_fail(state: State, act: Act, code: Code) -> bool {
     match (code, act) {
         (Code::NODE_EXISTS, _) | (Code::NOT_EMPTY, _) => state.is_some(),
         // For a create, this error means that the parent is missing.
@@ -105,7 +106,7 @@ fn fails(state: State, act: Act, code: Code) -> bool {
         (Code::BAD_VERSION, Act::Delete { version })
         | (Code::BAD_VERSION, Act::Set { version, .. })
         | (Code::BAD_VERSION, Act::Check { version }) => {
-            state.is_some_and(|node| !fits(version, &node))
+            state.is_some_and(|node| !version_matches(version, &node))
         }
         _ => true,
     }
@@ -113,35 +114,37 @@ fn fails(state: State, act: Act, code: Code) -> bool {
 
 impl Operation {
     fn step(&self, state: State) -> Option<State> {
-        let mut now = state;
+        let mut current = state;
         for (act, outcome) in &self.acts {
             match outcome {
-                Outcome::Done(shown) => now = done(now, *act, *shown)?,
+                Outcome::Done(reply_version) => {
+                    current = apply_success(current, *act, *reply_version)?
+                }
                 // All of it or nothing.
-                Outcome::Unknown => match done(now, *act, None) {
-                    Some(next) => now = next,
+                Outcome::Unknown => match apply_success(current, *act, None) {
+                    Some(next) => current = next,
                     None => return Some(state),
                 },
-                Outcome::Failed(code) if !fails(now, *act, *code) => return None,
+                Outcome::Failed(code) if !can_fail(current, *act, *code) => return None,
                 Outcome::Failed(_) | Outcome::Nothing => {}
             }
         }
-        Some(now)
+        Some(current)
     }
 }
 
 /// Calls and returns in the order of the record, as a list from which operations are taken and put
 /// back. Two places for each operation; the last place is the end.
 struct Line {
-    places: Vec<(usize, bool)>,
+    entries: Vec<(usize, bool)>,
     next: Vec<usize>,
-    before: Vec<usize>,
+    previous: Vec<usize>,
     /// The places of an operation's call and return.
-    of: Vec<(usize, Option<usize>)>,
+    positions: Vec<(usize, Option<usize>)>,
 }
 
 impl Line {
-    fn of(operations: &[Operation]) -> Line {
+    fn new(operations: &[Operation]) -> Line {
         let mut sorted: Vec<(usize, bool, usize)> = Vec::new();
         for (number, operation) in operations.iter().enumerate() {
             sorted.push((operation.from, true, number));
@@ -149,38 +152,43 @@ impl Line {
                 sorted.push((operation.to, false, number));
             }
         }
-        sorted.sort_unstable_by_key(|(at, call, number)| (*at, !*call, *number));
+        sorted.sort_unstable_by_key(|(position, is_call, number)| (*position, !*is_call, *number));
+
         // The place 0 is the head, and the last one the end.
-        let mut places = vec![(0, true)];
-        let mut of = vec![(0, None); operations.len()];
-        for (_, call, number) in sorted {
-            match call {
-                true => of[number].0 = places.len(),
-                false => of[number].1 = Some(places.len()),
+        let mut entries = vec![(0, true)];
+        let mut positions = vec![(0, None); operations.len()];
+        for (_, is_call, number) in sorted {
+            if is_call {
+                positions[number].0 = entries.len();
+            } else {
+                positions[number].1 = Some(entries.len());
             }
-            places.push((number, call));
+            entries.push((number, is_call));
         }
-        let end = places.len();
+
+        let end = entries.len();
         let next = (1..=end).collect();
-        let before = (0..=end).map(|at| at.saturating_sub(1)).collect();
-        Line { places, next, before, of }
+        let previous = (0..=end).map(|position| position.saturating_sub(1)).collect();
+        Line { entries, next, previous, positions }
     }
 
-    fn take(&mut self, number: usize) {
-        let (call, to) = self.of[number];
-        for at in [Some(call), to].into_iter().flatten() {
-            let (before, next) = (self.before[at], self.next[at]);
-            self.next[before] = next;
-            self.before[next] = before;
+    fn unlink(&mut self, number: usize) {
+        let (call, to) = self.positions[number];
+        for position in [Some(call), to].into_iter().flatten() {
+            let previous = self.previous[position];
+            let next = self.next[position];
+            self.next[previous] = next;
+            self.previous[next] = previous;
         }
     }
 
-    fn put_back(&mut self, number: usize) {
-        let (call, to) = self.of[number];
-        for at in [to, Some(call)].into_iter().flatten() {
-            let (before, next) = (self.before[at], self.next[at]);
-            self.next[before] = at;
-            self.before[next] = at;
+    fn relink(&mut self, number: usize) {
+        let (call, to) = self.positions[number];
+        for position in [to, Some(call)].into_iter().flatten() {
+            let previous = self.previous[position];
+            let next = self.next[position];
+            self.next[previous] = position;
+            self.previous[next] = position;
         }
     }
 }
@@ -188,11 +196,12 @@ impl Line {
 /// Sets of operations, a bit for each.
 type Bits = Vec<u64>;
 
-fn set(bits: &mut Bits, number: usize, on: bool) {
+fn set_bit(bits: &mut Bits, number: usize, on: bool) {
     let bit = 1 << (number % 64);
-    match on {
-        true => bits[number / 64] |= bit,
-        false => bits[number / 64] &= !bit,
+    if on {
+        bits[number / 64] |= bit;
+    } else {
+        bits[number / 64] &= !bit;
     }
 }
 
@@ -206,11 +215,12 @@ impl Seen {
     /// Records a search state. False when an equal or better one was visited.
     fn enter(&mut self, answered: &Bits, state: State, pending: &Bits) -> bool {
         let known = self.0.entry((answered.clone(), state)).or_default();
-        let within = |less: &Bits, more: &Bits| less.iter().zip(more).all(|(a, b)| a & !b == 0);
-        if known.iter().any(|less| within(less, pending)) {
+        let is_subset =
+            |subset: &Bits, superset: &Bits| subset.iter().zip(superset).all(|(a, b)| a & !b == 0);
+        if known.iter().any(|subset| is_subset(subset, pending)) {
             return false;
         }
-        known.retain(|more| !within(pending, more));
+        known.retain(|superset| !is_subset(pending, superset));
         known.push(pending.clone());
         true
     }
@@ -223,19 +233,20 @@ struct Frame {
     tried: usize,
     state: State,
     /// The operation that led here.
-    by: Option<usize>,
+    reached_by: Option<usize>,
 }
 
 impl Line {
     /// The operations that may be placed next: those called before the first remaining answer.
     /// Unanswered ones come last, as they need not be placed.
     fn candidates(&self, operations: &[Operation]) -> Vec<usize> {
-        let (mut answered, mut pending) = (Vec::new(), Vec::new());
-        let mut at = self.next[0];
-        while let Some((number, true)) = self.places.get(at).copied() {
+        let mut answered = Vec::new();
+        let mut pending = Vec::new();
+        let mut position = self.next[0];
+        while let Some((number, true)) = self.entries.get(position).copied() {
             let list = if operations[number].to == NEVER { &mut pending } else { &mut answered };
             list.push(number);
-            at = self.next[at];
+            position = self.next[position];
         }
         answered.append(&mut pending);
         answered
@@ -244,44 +255,52 @@ impl Line {
 
 /// Whether some order of the operations fits; `None` when undecided after `steps_max` steps.
 pub(super) fn is_linearizable(operations: &[Operation], steps_max: usize) -> Option<bool> {
-    let mut line = Line::of(operations);
-    let mut left = operations.iter().filter(|operation| operation.to != NEVER).count();
+    let mut timeline = Line::new(operations);
+    let mut remaining = operations.iter().filter(|operation| operation.to != NEVER).count();
     let words = operations.len().div_ceil(64);
-    let mut taken = [vec![0u64; words], vec![0u64; words]];
-    let (mut seen, mut steps) = (Seen::default(), 0);
-    let first = line.candidates(operations);
-    let mut stack = vec![Frame { candidates: first, tried: 0, state: None, by: None }];
-    while left > 0 {
+    let mut placed_answered = vec![0u64; words];
+    let mut placed_pending = vec![0u64; words];
+    let mut visited = Seen::default();
+    let mut steps = 0;
+    let first = timeline.candidates(operations);
+    let mut stack = vec![Frame { candidates: first, tried: 0, state: None, reached_by: None }];
+
+    while remaining > 0 {
         steps += 1;
         // Every way was tried: something was wrong.
         let Some(frame) = stack.last_mut() else { return Some(false) };
         let state = frame.state;
         let Some(number) = frame.candidates.get(frame.tried).copied() else {
-            if let Some(number) = stack.pop().and_then(|frame| frame.by) {
+            if let Some(number) = stack.pop().and_then(|frame| frame.reached_by) {
                 let pending = operations[number].to == NEVER;
-                set(&mut taken[usize::from(pending)], number, false);
-                line.put_back(number);
-                left += usize::from(!pending);
+                let placed = if pending { &mut placed_pending } else { &mut placed_answered };
+                set_bit(placed, number, false);
+                timeline.relink(number);
+                remaining += usize::from(!pending);
             }
             continue;
         };
         if steps > steps_max {
             return None;
         }
+
         frame.tried += 1;
         let pending = operations[number].to == NEVER;
         // An unanswered operation may never have arrived: skip it if it has no effect.
         let next = operations[number].step(state).filter(|next| !pending || *next != state);
         let Some(next) = next else { continue };
-        set(&mut taken[usize::from(pending)], number, true);
-        if !seen.enter(&taken[0], next, &taken[1]) {
-            set(&mut taken[usize::from(pending)], number, false);
+        let placed = if pending { &mut placed_pending } else { &mut placed_answered };
+        set_bit(placed, number, true);
+        if !visited.enter(&placed_answered, next, &placed_pending) {
+            let placed = if pending { &mut placed_pending } else { &mut placed_answered };
+            set_bit(placed, number, false);
             continue;
         }
-        line.take(number);
-        left -= usize::from(!pending);
-        let candidates = line.candidates(operations);
-        stack.push(Frame { candidates, tried: 0, state: next, by: Some(number) });
+
+        timeline.unlink(number);
+        remaining -= usize::from(!pending);
+        let candidates = timeline.candidates(operations);
+        stack.push(Frame { candidates, tried: 0, state: next, reached_by: Some(number) });
     }
     Some(true)
 }

@@ -297,26 +297,30 @@ impl<'a> Calls<'a> {
     pub fn of(history: &'a History) -> Result<Calls<'a>, Anomaly> {
         let mut calls =
             Calls { list: Vec::new(), by_number: BTreeMap::new(), by_cxid: BTreeMap::new() };
-        let bad = |text: String| Err(Anomaly { rule: Rule::Malformed, text });
+        let malformed = |text: String| Err(Anomaly { rule: Rule::Malformed, text });
         for Entry { event, .. } in &history.entries {
             match event {
                 Event::Invoke { call, session, cxid, request } => {
-                    let at = calls.list.len();
-                    let (session, cxid) = (*session, *cxid);
+                    let index = calls.list.len();
+                    let session = *session;
+                    let cxid = *cxid;
                     calls.list.push(Call { session, cxid, request, returned: None });
-                    if calls.by_number.insert(*call, at).is_some() {
-                        return bad(format!("call {call} is made twice"));
+                    if calls.by_number.insert(*call, index).is_some() {
+                        return malformed(format!("call {call} is made twice"));
                     }
-                    if request.is_write() && calls.by_cxid.insert((session, cxid), at).is_some() {
-                        return bad(format!("session {session:#x} uses xid {cxid} twice"));
+                    if request.is_write() && calls.by_cxid.insert((session, cxid), index).is_some()
+                    {
+                        return malformed(format!("session {session:#x} uses xid {cxid} twice"));
                     }
                 }
                 Event::Return { call, zxid, reply } => {
-                    let at = calls.by_number.get(call).copied();
-                    match at.map(|at| &mut calls.list[at].returned) {
+                    let index = calls.by_number.get(call).copied();
+                    match index.map(|index| &mut calls.list[index].returned) {
                         Some(slot @ None) => *slot = Some((*zxid, reply)),
-                        Some(Some(_)) => return bad(format!("call {call} is answered twice")),
-                        None => return bad(format!("call {call} is answered, not made")),
+                        Some(Some(_)) => {
+                            return malformed(format!("call {call} is answered twice"));
+                        }
+                        None => return malformed(format!("call {call} is answered, not made")),
                     }
                 }
                 _ => {}

@@ -8,7 +8,7 @@ use super::record::{Call, Calls, Committed, Found, History, Kind, Reply, Request
 use crate::drive::model::{Answer, Change, Model};
 
 /// Codes that the tree decides. Others (an expired session, a full disk) are not its business.
-const DECIDED: [Code; 5] = [
+const TREE_ERRORS: [Code; 5] = [
     Code::NO_NODE,
     Code::NODE_EXISTS,
     Code::BAD_VERSION,
@@ -43,12 +43,13 @@ struct Times(BTreeMap<i64, i64>);
 impl Times {
     /// Removes the times from a stat; false when one of them contradicts an earlier stat.
     fn strip(&mut self, stat: &mut Stat) -> bool {
-        let mut fits = true;
+        let mut is_consistent = true;
         for (zxid, time_ms) in [(stat.czxid, stat.ctime_ms), (stat.mzxid, stat.mtime_ms)] {
-            fits &= *self.0.entry(zxid).or_insert(time_ms) == time_ms;
+            is_consistent &= *self.0.entry(zxid).or_insert(time_ms) == time_ms;
         }
-        (stat.ctime_ms, stat.mtime_ms) = (0, 0);
-        fits
+        stat.ctime_ms = 0;
+        stat.mtime_ms = 0;
+        is_consistent
     }
 
     fn strip_answer(&mut self, answer: &mut Answer) -> bool {
@@ -63,7 +64,13 @@ impl Times {
             Reply::Data(_, stat) | Reply::Stat(stat) | Reply::Children(_, stat) => self.strip(stat),
             Reply::Changed(answer) => self.strip_answer(answer),
             // Not `all`: each stat is to lose its times.
-            Reply::Multi(list) => list.iter_mut().fold(true, |fits, a| self.strip_answer(a) & fits),
+            Reply::Multi(answers) => {
+                let mut is_consistent = true;
+                for answer in answers {
+                    is_consistent &= self.strip_answer(answer);
+                }
+                is_consistent
+            }
             Reply::MultiFailed(..) | Reply::Done | Reply::Failed(_) => true,
         }
     }
@@ -73,60 +80,64 @@ struct Replay<'h, 'f> {
     model: Model,
     times: Times,
     calls: &'h Calls<'h>,
-    out: Replayed,
-    found: &'f mut Found,
+    replayed: Replayed,
+    anomalies: &'f mut Found,
 }
 
 /// Replays a history.
-pub fn replay(history: &History, calls: &Calls<'_>, found: &mut Found) -> Replayed {
-    let (model, times, out) = (Model::fresh(), Times::default(), Replayed::default());
-    let mut replay = Replay { model, times, calls, out, found };
+pub fn replay(history: &History, calls: &Calls<'_>, anomalies: &mut Found) -> Replayed {
+    let model = Model::fresh();
+    let times = Times::default();
+    let replayed = Replayed::default();
+    let mut replay = Replay { model, times, calls, replayed, anomalies };
+
     let mut reads: Vec<(i64, usize)> = Vec::new();
-    for (at, call) in calls.list.iter().enumerate() {
+    for (index, call) in calls.list.iter().enumerate() {
         if let (Some(_), Some((zxid, _))) = (call.request.read_path(), call.returned) {
-            reads.push((zxid, at));
+            reads.push((zxid, index));
         }
     }
     reads.sort_unstable();
     let mut reads = reads.into_iter().peekable();
+
     let mut last = i64::MIN;
     for txn in &history.txns {
         if txn.zxid <= last {
             let text = format!("{:#x} is logged behind {last:#x}", txn.zxid);
-            replay.found.add(Rule::TxnOrder, text);
+            replay.anomalies.add(Rule::TxnOrder, text);
             continue;
         }
-        while let Some((_, at)) = reads.next_if(|(zxid, _)| *zxid < txn.zxid) {
-            replay.read(&calls.list[at]);
+        while let Some((_, index)) = reads.next_if(|(zxid, _)| *zxid < txn.zxid) {
+            replay.check_read(&calls.list[index]);
         }
         replay.txn(txn);
         last = txn.zxid;
     }
-    for (_, at) in reads {
-        replay.read(&calls.list[at]);
+    for (_, index) in reads {
+        replay.check_read(&calls.list[index]);
     }
-    replay.acknowledged();
-    replay.out
+    replay.check_acknowledged_writes();
+    replay.replayed
 }
 
 /// What a multi or a change would be answered.
-fn answer_of(outcome: Result<Vec<Answer>, (usize, Code)>, request: &Request) -> Reply {
+fn expected_reply(outcome: Result<Vec<Answer>, (usize, Code)>, request: &Request) -> Reply {
     match (outcome, request) {
         (Ok(list), Request::Multi(_)) => Reply::Multi(list),
         (Ok(mut list), _) => Reply::Changed(list.remove(0)),
-        (Err((at, code)), Request::Multi(_)) => Reply::MultiFailed(at, code),
+        (Err((index, code)), Request::Multi(_)) => Reply::MultiFailed(index, code),
         (Err((_, code)), _) => Reply::Failed(code),
     }
 }
 
 impl Replay<'_, '_> {
     fn touch(&mut self, path: &str, zxid: i64, touch: Touch) {
-        self.out.touches.entry(path.to_owned()).or_default().push((zxid, touch));
+        self.replayed.touches.entry(path.to_owned()).or_default().push((zxid, touch));
         if matches!(touch, Touch::Created | Touch::Deleted) {
             let parent = &path[..path.rfind('/').unwrap_or(0)];
             // Clients call the root "/", the tree calls it "".
             let parent = if parent.is_empty() { "/" } else { parent };
-            let list = self.out.touches.entry(parent.to_owned()).or_default();
+            let list = self.replayed.touches.entry(parent.to_owned()).or_default();
             list.push((zxid, Touch::Children));
         }
     }
@@ -136,30 +147,33 @@ impl Replay<'_, '_> {
             Kind::Begin | Kind::Resume => {}
             Kind::Members => self.touch(CONFIG, txn.zxid, Touch::Data),
             Kind::Ending => {
-                _ = self.out.stops.entry(txn.session).or_insert((txn.zxid, txn.time_ms))
+                self.replayed.stops.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
             }
             Kind::Swept(paths) => {
                 for path in paths {
                     let owner = self.model.stat(path).map(|stat| stat.ephemeral_owner);
-                    if owner != Some(txn.session) || !self.out.stops.contains_key(&txn.session) {
+                    if owner != Some(txn.session) || !self.replayed.stops.contains_key(&txn.session)
+                    {
                         let text = format!("{path} of {owner:x?} goes at {:#x}", txn.zxid);
-                        self.found.add(Rule::SessionEnd, text);
+                        self.anomalies.add(Rule::SessionEnd, text);
                     }
                     self.delete(path, txn.zxid);
                 }
             }
             Kind::End => {
-                self.out.stops.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
+                self.replayed.stops.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
                 // A session may be closed and expire at once: the second end does nothing.
-                self.out.ends.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
+                self.replayed.ends.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
                 let owned = self.model.nodes.iter();
                 let owned = owned.filter(|(_, node)| node.stat.ephemeral_owner == txn.session);
                 let owned: Vec<String> = owned.map(|(path, _)| path.clone()).collect();
                 self.model.close_session(txn.session, txn.zxid);
-                owned.iter().for_each(|path| self.touch(path, txn.zxid, Touch::Deleted));
+                for path in &owned {
+                    self.touch(path, txn.zxid, Touch::Deleted);
+                }
             }
             Kind::Reaped(path) => self.delete(path, txn.zxid),
-            Kind::Write | Kind::Refused(_) => self.write(txn),
+            Kind::Write | Kind::Refused(_) => self.replay_write(txn),
         }
     }
 
@@ -168,47 +182,60 @@ impl Replay<'_, '_> {
         match self.model.change(&Change::Delete(path.to_owned(), -1), 0, zxid, 0) {
             Ok(_) => self.touch(path, zxid, Touch::Deleted),
             Err(code) => {
-                self.found.add(Rule::Result, format!("{path} is reaped at {zxid:#x}: {code:?}"))
+                self.anomalies.add(Rule::Result, format!("{path} is reaped at {zxid:#x}: {code:?}"))
             }
         }
     }
 
-    fn write(&mut self, txn: &Committed) {
+    fn replay_write(&mut self, txn: &Committed) {
         let key = (txn.session, txn.cxid);
         let name = format!("{:#x} of session {:#x}, xid {}", txn.zxid, key.0, key.1);
-        let Some(&at) = self.calls.by_cxid.get(&key) else {
-            return self.found.add(Rule::Invented, format!("nobody asked for {name}"));
+        let Some(&index) = self.calls.by_cxid.get(&key) else {
+            self.anomalies.add(Rule::Invented, format!("no client requested {name}"));
+            return;
         };
-        if let Some(before) = self.out.zxids.insert(key, txn.zxid) {
-            return self.found.add(Rule::Once, format!("{name} was done at {before:#x}"));
+        if let Some(before) = self.replayed.zxids.insert(key, txn.zxid) {
+            self.anomalies.add(Rule::Once, format!("{name} was already applied at {before:#x}"));
+            return;
         }
-        self.out.done.extend((txn.kind == Kind::Write).then_some(txn.zxid));
-        let call = &self.calls.list[at];
-        if self.out.stops.contains_key(&txn.session) && txn.kind == Kind::Write {
-            self.found.add(Rule::SessionEnd, format!("{name} comes after the session's end"));
+        if txn.kind == Kind::Write {
+            self.replayed.done.insert(txn.zxid);
         }
+        let call = &self.calls.list[index];
+        if self.replayed.stops.contains_key(&txn.session) && txn.kind == Kind::Write {
+            self.anomalies.add(Rule::SessionEnd, format!("{name} comes after the session's end"));
+        }
+
         let changes = match call.request {
             Request::Change(change) => std::slice::from_ref(change),
             Request::Multi(changes) => changes,
-            Request::Reconfig(..) => return self.reconfig(txn, &name, call),
+            Request::Reconfig(..) => {
+                self.reconfig(txn, &name, call);
+                return;
+            }
             // It came too late, or from another server than the session's.
             Request::Close if matches!(txn.kind, Kind::Refused(_)) => return,
-            other => return self.found.add(Rule::Invented, format!("{name} was {other:?}")),
+            other => {
+                self.anomalies.add(Rule::Invented, format!("{name} was requested as {other:?}"));
+                return;
+            }
         };
-        let wanted = match txn.kind {
-            Kind::Refused(code) if !DECIDED.contains(&code) => Reply::Failed(code),
+
+        let expected = match txn.kind {
+            Kind::Refused(code) if !TREE_ERRORS.contains(&code) => Reply::Failed(code),
             _ => self.change(txn, changes, call.request),
         };
-        let done = !matches!(wanted, Reply::Failed(_) | Reply::MultiFailed(..));
-        if done != (txn.kind == Kind::Write) {
-            let text = format!("{name} is logged as {:?}, and should be {wanted:?}", txn.kind);
-            self.found.add(Rule::Result, text);
+        let should_succeed = !matches!(expected, Reply::Failed(_) | Reply::MultiFailed(..));
+        if should_succeed != (txn.kind == Kind::Write) {
+            let text = format!("{name} is logged as {:?}, and should be {expected:?}", txn.kind);
+            self.anomalies.add(Rule::Result, text);
         }
+
         let Some((zxid, reply)) = call.returned else { return };
         if zxid != txn.zxid {
-            self.found.add(Rule::Durable, format!("{name} was acknowledged as {zxid:#x}"));
+            self.anomalies.add(Rule::Durable, format!("{name} was acknowledged as {zxid:#x}"));
         }
-        self.compare(Rule::Result, &name, reply, &wanted);
+        self.compare(Rule::Result, &name, reply, &expected);
     }
 
     /// The model has no configuration: only the answer's place in the order is checked.
@@ -218,16 +245,16 @@ impl Replay<'_, '_> {
         }
         let Some((zxid, reply)) = call.returned else { return };
         if zxid != txn.zxid {
-            self.found.add(Rule::Durable, format!("{name} was acknowledged as {zxid:#x}"));
+            self.anomalies.add(Rule::Durable, format!("{name} was acknowledged as {zxid:#x}"));
         }
-        let fits = match (&txn.kind, reply) {
-            (Kind::Refused(code), Reply::Failed(told)) => code == told,
+        let is_consistent = match (&txn.kind, reply) {
+            (Kind::Refused(code), Reply::Failed(reply_code)) => code == reply_code,
             (Kind::Write, Reply::Data(Some(_), stat)) => stat.mzxid == zxid,
             _ => false,
         };
-        if !fits {
+        if !is_consistent {
             let text = format!("{name} is logged as {:?}, and answered {reply:?}", txn.kind);
-            self.found.add(Rule::Result, text);
+            self.anomalies.add(Rule::Result, text);
         }
     }
 
@@ -235,8 +262,8 @@ impl Replay<'_, '_> {
     fn change(&mut self, txn: &Committed, changes: &[Change], request: &Request) -> Reply {
         let outcome = match changes {
             [change] if matches!(request, Request::Change(_)) => {
-                let done = self.model.change(change, txn.session, txn.zxid, 0);
-                done.map(|answer| vec![answer]).map_err(|code| (0, code))
+                let result = self.model.change(change, txn.session, txn.zxid, 0);
+                result.map(|answer| vec![answer]).map_err(|code| (0, code))
             }
             _ => self.model.multi(changes, txn.session, txn.zxid, 0),
         };
@@ -252,20 +279,22 @@ impl Replay<'_, '_> {
                 }
             }
         }
-        answer_of(outcome, request)
+        expected_reply(outcome, request)
     }
 
-    fn compare(&mut self, rule: Rule, name: &str, reply: &Reply, wanted: &Reply) {
+    fn compare(&mut self, rule: Rule, name: &str, reply: &Reply, expected: &Reply) {
         let mut reply = reply.clone();
         if !self.times.strip_reply(&mut reply) {
-            self.found.add(Rule::Time, format!("{name} tells another time than before: {reply:?}"));
+            self.anomalies
+                .add(Rule::Time, format!("{name} tells another time than before: {reply:?}"));
         }
-        if reply != *wanted {
-            self.found.add(rule, format!("{name} was answered {reply:?}, should be {wanted:?}"));
+        if reply != *expected {
+            self.anomalies
+                .add(rule, format!("{name} was answered {reply:?}, should be {expected:?}"));
         }
     }
 
-    fn read(&mut self, call: &Call<'_>) {
+    fn check_read(&mut self, call: &Call<'_>) {
         let (Some((path, _)), Some((zxid, reply))) = (call.request.read_path(), call.returned)
         else {
             return;
@@ -273,9 +302,10 @@ impl Replay<'_, '_> {
         if matches!(reply, Reply::Failed(code) if *code != Code::NO_NODE) {
             return;
         }
-        self.out.reads += 1;
+
+        self.replayed.reads += 1;
         let key = if path == "/" { "" } else { path };
-        let wanted = match (self.model.stat(key), call.request) {
+        let expected = match (self.model.stat(key), call.request) {
             (None, _) => Reply::Failed(Code::NO_NODE),
             (Some(stat), Request::GetData(..)) => {
                 Reply::Data(self.model.nodes[key].data.clone(), stat)
@@ -285,27 +315,28 @@ impl Replay<'_, '_> {
         };
         // The model keeps no time: only the initial znodes have the time 0.
         let name = format!("{:?} at {zxid:#x}", call.request);
-        self.compare(Rule::Read, &name, reply, &wanted);
+        self.compare(Rule::Read, &name, reply, &expected);
     }
 
     /// Checks that every acknowledged write is in the log.
-    fn acknowledged(&mut self) {
+    fn check_acknowledged_writes(&mut self) {
         for call in &self.calls.list {
-            let Some((zxid, reply)) = call.returned.filter(|_| call.request.is_write()) else {
+            if !call.request.is_write() {
                 continue;
-            };
-            let decided = match reply {
-                Reply::Failed(code) => DECIDED.contains(code),
+            }
+            let Some((zxid, reply)) = call.returned else { continue };
+            let must_be_logged = match reply {
+                Reply::Failed(code) => TREE_ERRORS.contains(code),
                 _ => true,
             };
             let logged = match call.request {
-                Request::Close => self.out.ends.get(&call.session).map(|(zxid, _)| *zxid),
-                _ => self.out.zxids.get(&(call.session, call.cxid)).copied(),
+                Request::Close => self.replayed.ends.get(&call.session).map(|(zxid, _)| *zxid),
+                _ => self.replayed.zxids.get(&(call.session, call.cxid)).copied(),
             };
-            if decided && logged != Some(zxid) {
+            if must_be_logged && logged != Some(zxid) {
                 let name = format!("{:?} of session {:#x}", call.request, call.session);
                 let text = format!("{name} was acknowledged as {zxid:#x} and is at {logged:x?}");
-                self.found.add(Rule::Durable, text);
+                self.anomalies.add(Rule::Durable, text);
             }
         }
     }

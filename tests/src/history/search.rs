@@ -59,7 +59,7 @@ struct Called<'e> {
 }
 
 impl<'e> Gather<'e> {
-    fn number(&mut self, data: Option<&'e [u8]>) -> usize {
+    fn data_id(&mut self, data: Option<&'e [u8]>) -> usize {
         let next = self.data.len();
         *self.data.entry(data).or_insert(next)
     }
@@ -69,19 +69,19 @@ impl<'e> Gather<'e> {
         self.registers.entry(path).or_default().operations.push(operation);
     }
 
-    fn act(&mut self, change: &'e Change, session: i64, at: usize) -> (&'e str, Act) {
+    fn act(&mut self, change: &'e Change, session: i64, index: usize) -> (&'e str, Act) {
         match change {
             Change::Create(_, path, data, flags, _) => {
                 let owner = match flags {
                     flags if EPHEMERAL.contains(flags) => Owner::Session(session),
-                    flags if REAPED.contains(flags) => Owner::Container(at),
+                    flags if REAPED.contains(flags) => Owner::Container(index),
                     _ => Owner::Nobody,
                 };
-                (path, Act::Create { data: self.number(data.as_deref()), owner })
+                (path, Act::Create { data: self.data_id(data.as_deref()), owner })
             }
             Change::Delete(path, version) => (path, Act::Delete { version: *version }),
             Change::SetData(path, data, version) => {
-                (path, Act::Set { data: self.number(data.as_deref()), version: *version })
+                (path, Act::Set { data: self.data_id(data.as_deref()), version: *version })
             }
             Change::Check(path, version) => (path, Act::Check { version: *version }),
         }
@@ -103,8 +103,10 @@ impl<'e> Gather<'e> {
             let (path, act) = self.act(change, session, from);
             let outcome = outcome(number);
             acts.entry(path).or_default().push((act, outcome));
-            let may_be = !matches!(outcome, Outcome::Failed(_) | Outcome::Nothing);
-            if let (Act::Create { owner, .. }, true) = (act, may_be && to > from)
+            let may_have_succeeded = !matches!(outcome, Outcome::Failed(_) | Outcome::Nothing);
+            if let Act::Create { owner, .. } = act
+                && may_have_succeeded
+                && to > from
                 && owner != Owner::Nobody
             {
                 self.add(path, vec![(Act::Ends(owner), Outcome::Unknown)], from, NEVER);
@@ -117,15 +119,15 @@ impl<'e> Gather<'e> {
 
     fn returned(&mut self, call: Called<'e>, to: usize, reply: Option<&'e Reply>) {
         let Called { session, request, from, sync } = call;
-        let place = (from, if reply.is_some() { to } else { NEVER });
+        let span = (from, if reply.is_some() { to } else { NEVER });
         match (request, reply) {
             (Request::Change(change), reply) => {
                 let outcome = outcome_of(reply);
-                self.changes(std::slice::from_ref(change), session, place, |_| outcome);
+                self.changes(std::slice::from_ref(change), session, span, |_| outcome);
             }
             (Request::Multi(changes), reply) => {
-                self.changes(changes, session, place, |number| match reply {
-                    Some(Reply::Multi(answers)) => Outcome::Done(shown(&answers[number])),
+                self.changes(changes, session, span, |number| match reply {
+                    Some(Reply::Multi(answers)) => Outcome::Done(reply_version(&answers[number])),
                     // An earlier operation of the multi may have caused the failure.
                     Some(_) => Outcome::Nothing,
                     None => Outcome::Unknown,
@@ -136,7 +138,7 @@ impl<'e> Gather<'e> {
                 let Some(((path, _), (_, from))) = request.read_path().zip(sync) else { return };
                 let seen = match reply {
                     Reply::Data(data, stat) => {
-                        Some((stat.version, Some(self.number(data.as_deref()))))
+                        Some((stat.version, Some(self.data_id(data.as_deref()))))
                     }
                     Reply::Stat(stat) | Reply::Children(_, stat) => Some((stat.version, None)),
                     Reply::Failed(Code::NO_NODE) => None,
@@ -148,14 +150,15 @@ impl<'e> Gather<'e> {
         }
     }
 
-    fn event(&mut self, at: usize, event: &'e Event) {
+    fn event(&mut self, index: usize, event: &'e Event) {
         match event {
             Event::Invoke { call, session, request, .. } => {
                 let sync = self.synced.remove(session);
                 if matches!(request, Request::Sync) {
-                    self.synced.insert(*session, (*call, at));
+                    self.synced.insert(*session, (*call, index));
                 }
-                let (session, from) = (*session, at);
+                let session = *session;
+                let from = index;
                 self.calls.insert(*call, Called { session, request, from, sync });
             }
             Event::Return { call, reply, .. } => {
@@ -163,7 +166,7 @@ impl<'e> Gather<'e> {
                     self.failed.insert(*call);
                 }
                 let Some(call) = self.calls.remove(call) else { return };
-                self.returned(call, at, Some(reply));
+                self.returned(call, index, Some(reply));
             }
             Event::Detached { session } => {
                 self.synced.remove(session);
@@ -173,7 +176,7 @@ impl<'e> Gather<'e> {
     }
 }
 
-fn shown(answer: &Answer) -> Option<i32> {
+fn reply_version(answer: &Answer) -> Option<i32> {
     let version = |stat: &Stat| Some(stat.version);
     match answer {
         Answer::Created(_, stat) => stat.as_ref().and_then(version),
@@ -185,7 +188,7 @@ fn shown(answer: &Answer) -> Option<i32> {
 fn outcome_of(reply: Option<&Reply>) -> Outcome {
     match reply {
         None => Outcome::Unknown,
-        Some(Reply::Changed(answer)) => Outcome::Done(shown(answer)),
+        Some(Reply::Changed(answer)) => Outcome::Done(reply_version(answer)),
         Some(Reply::Failed(code)) => Outcome::Failed(*code),
         Some(_) => Outcome::Nothing,
     }
@@ -201,24 +204,25 @@ fn is_numbered(path: &str) -> bool {
 /// # Errors
 /// The path of a znode whose operations have no order that fits, and how many they are.
 pub fn search(entries: &[Entry], steps_max: usize) -> Result<Searched, String> {
-    let mut gather = Gather {
+    let mut collector = Gather {
         registers: BTreeMap::new(),
         data: HashMap::new(),
         calls: BTreeMap::new(),
         synced: BTreeMap::new(),
         failed: BTreeSet::new(),
     };
-    for (at, entry) in entries.iter().enumerate() {
-        gather.event(at, &entry.event);
+    for (index, entry) in entries.iter().enumerate() {
+        collector.event(index, &entry.event);
     }
     // An unanswered call may have taken effect at any time.
-    for (_, call) in std::mem::take(&mut gather.calls) {
-        gather.returned(call, NEVER, None);
+    for (_, call) in std::mem::take(&mut collector.calls) {
+        collector.returned(call, NEVER, None);
     }
-    let known = BTreeSet::from(["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"]);
+
+    let built_in = BTreeSet::from(["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"]);
     let mut searched = Searched::default();
-    for (path, register) in &gather.registers {
-        if is_numbered(path) || known.contains(path) {
+    for (path, register) in &collector.registers {
+        if is_numbered(path) || built_in.contains(path) {
             continue;
         }
         match is_linearizable(&register.operations, steps_max) {
@@ -256,7 +260,8 @@ mod tests {
 
         fn call(&mut self, session: i64, request: Request) -> &mut Script {
             self.calls += 1;
-            let (call, cxid) = (self.calls, self.calls as i32);
+            let call = self.calls;
+            let cxid = self.calls as i32;
             self.waiting.entry(session).or_default().push(call);
             let event = Event::Invoke { call, session, cxid, request };
             self.entries.push(Entry { at_ms: 0, event });
@@ -287,7 +292,7 @@ mod tests {
             self.answer(session, Reply::Changed(Answer::Created(path, None)))
         }
 
-        fn look(&mut self, session: i64) -> &mut Script {
+        fn synced_read(&mut self, session: i64) -> &mut Script {
             self.call(session, Request::Sync);
             self.call(session, Request::GetData(PATH.to_owned(), false))
         }
@@ -303,7 +308,7 @@ mod tests {
             self.answer(session, Reply::Failed(Code::NO_NODE))
         }
 
-        fn found(&self) -> Result<Searched, String> {
+        fn result(&self) -> Result<Searched, String> {
             search(&self.entries, 10_000)
         }
     }
@@ -311,23 +316,23 @@ mod tests {
     #[test]
     fn what_happens_one_after_the_other_has_one_order() {
         let mut script = Script::new();
-        script.create(1, 0).set(1, "a").is_set(1, 1).look(2).sees(2, 1, "a");
-        assert_eq!(script.found(), Ok(Searched { znodes: 1, operations: 3, undecided: 0 }));
-        script.look(3).sees(3, 0, "new");
-        assert!(script.found().is_err(), "an old value behind a new one");
+        script.create(1, 0).set(1, "a").is_set(1, 1).synced_read(2).sees(2, 1, "a");
+        assert_eq!(script.result(), Ok(Searched { znodes: 1, operations: 3, undecided: 0 }));
+        script.synced_read(3).sees(3, 0, "new");
+        assert!(script.result().is_err(), "an old value behind a new one");
     }
 
     #[test]
     fn what_overlaps_may_come_in_either_order() {
         for (first, second) in [("a", "b"), ("b", "a")] {
             let mut script = Script::new();
-            script.create(1, 0).set(1, "a").set(2, "b").look(3).sees(3, 1, first);
-            script.look(3).sees(3, 2, second);
+            script.create(1, 0).set(1, "a").set(2, "b").synced_read(3).sees(3, 1, first);
+            script.synced_read(3).sees(3, 2, second);
             script.is_set(1, if first == "a" { 1 } else { 2 });
             script.is_set(2, if first == "b" { 1 } else { 2 });
-            assert!(script.found().is_ok(), "{first}");
-            script.look(3).sees(3, 1, first);
-            assert!(script.found().is_err(), "{first}: back again");
+            assert!(script.result().is_ok(), "{first}");
+            script.synced_read(3).sees(3, 1, first);
+            assert!(script.result().is_err(), "{first}: back again");
         }
     }
 
@@ -335,22 +340,28 @@ mod tests {
     fn who_was_not_answered_may_have_been_heard_or_not() {
         for (version, data) in [(0, "new"), (1, "lost")] {
             let mut script = Script::new();
-            script.create(1, 0).set(2, "lost").look(3).sees(3, version, data);
-            assert!(script.found().is_ok(), "{data}");
+            script.create(1, 0).set(2, "lost").synced_read(3).sees(3, version, data);
+            assert!(script.result().is_ok(), "{data}");
         }
         let mut script = Script::new();
-        script.create(1, 0).set(2, "lost").look(3).sees(3, 1, "lost").look(3).sees(3, 0, "new");
-        assert!(script.found().is_err(), "heard, and then not");
+        script
+            .create(1, 0)
+            .set(2, "lost")
+            .synced_read(3)
+            .sees(3, 1, "lost")
+            .synced_read(3)
+            .sees(3, 0, "new");
+        assert!(script.result().is_err(), "heard, and then not");
     }
 
     #[test]
     fn ephemerals_go_by_themselves_and_others_do_not() {
-        for (flags, goes) in [(0, false), (1, true), (4, true)] {
+        for (flags, may_disappear) in [(0, false), (1, true), (4, true)] {
             let mut script = Script::new();
-            script.create(1, flags).look(2).sees_nothing(2);
-            assert_eq!(script.found().is_ok(), goes, "{flags}");
-            script.look(2).sees(2, 0, "new");
-            assert!(script.found().is_err(), "{flags}: it does not come back");
+            script.create(1, flags).synced_read(2).sees_nothing(2);
+            assert_eq!(script.result().is_ok(), may_disappear, "{flags}");
+            script.synced_read(2).sees(2, 0, "new");
+            assert!(script.result().is_err(), "{flags}: it does not come back");
         }
     }
 
@@ -361,8 +372,8 @@ mod tests {
         for session in 2..40 {
             script.set(session, &format!("{session}"));
         }
-        script.look(1).sees(1, 38, "nobody wrote this");
-        let found = script.found();
-        assert_eq!(found, Ok(Searched { znodes: 0, operations: 0, undecided: 1 }));
+        script.synced_read(1).sees(1, 38, "nobody wrote this");
+        let result = script.result();
+        assert_eq!(result, Ok(Searched { znodes: 0, operations: 0, undecided: 1 }));
     }
 }
