@@ -1,8 +1,11 @@
-//! Correct histories, from a small ensemble that is played with maps.
+//! Generates correct histories from a small in-memory model of an ensemble.
 //!
-//! One log, written at once; servers that apply it late, each with a tree and watch tables of its
-//! own; sessions that move between them. No fault can make it wrong, and it shares nothing with the
-//! checker but the tree: watches fire here when a server applies a txn, there they are looked up.
+//! The model has a single log that commits immediately. Each server applies the log with some delay
+//! to its own tree and watch tables, and sessions move between servers. No fault can make the
+//! history incorrect.
+//!
+//! The generator shares only the tree model with the checker. It fires watches when a server
+//! applies a transaction, whereas the checker looks up which watches should have fired.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,17 +18,17 @@ use crate::rng::Rng;
 const TIMEOUT_MS: i64 = 4_000;
 const PATHS: [&str; 7] = ["/a", "/b", "/a/x", "/a/y", "/b/x", "/a/x/z", "/c"];
 
-/// How large a history is.
+/// The size of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub struct Size {
     pub servers: usize,
-    /// Clients at a time.
+    /// The number of concurrent clients.
     pub clients: usize,
-    /// Random steps.
+    /// The number of random steps to simulate.
     pub steps: usize,
 }
 
-/// The kind of a watch, by the request that set it, as clients distinguish them.
+/// The kind of a watch, as client libraries distinguish them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Watch {
     Data,
@@ -39,13 +42,13 @@ struct Txn {
     committed: Committed,
     changes: Vec<Change>,
     reply: Reply,
-    /// Its changes by path, in order; the parent's change comes after the child's.
+    /// The changed paths, in order. A parent's change takes effect after its child's.
     touches: Vec<(String, Touch)>,
 }
 
 struct Server {
     model: Model,
-    /// Txns of the log that are applied.
+    /// The number of log entries that this server has applied.
     applied: usize,
     /// The sessions that have each watch.
     watches: BTreeMap<WatchKey, BTreeSet<i64>>,
@@ -55,7 +58,7 @@ struct Pending {
     call: u64,
     request: Request,
     cxid: i32,
-    /// Place in the log of the write, or what a sync waits for.
+    /// The log index of a write, or the number of log entries that a sync waits for.
     txn: Option<usize>,
 }
 
@@ -64,18 +67,18 @@ struct Client {
     server: Option<usize>,
     cxid: i32,
     queue: VecDeque<Pending>,
-    /// What is on its way to the client.
+    /// The replies and watch events that are in flight to the client.
     inbox: VecDeque<(Event, Option<Request>)>,
-    /// Newest zxid of an answer.
+    /// The highest zxid that the client has received in a reply.
     last_zxid: i64,
-    /// What the client believes it watches.
+    /// The watches that the client considers active.
     watches: BTreeSet<WatchKey>,
-    /// Calls that were made and not answered, in order.
+    /// The unanswered calls, oldest first.
     unanswered: VecDeque<(u64, Request)>,
     last_active_ms: i64,
 }
 
-/// The ensemble.
+/// The modeled ensemble and its clients.
 pub struct World {
     rng: Rng,
     history: History,
@@ -89,7 +92,7 @@ pub struct World {
     calls: u64,
 }
 
-/// A correct history; the same seed gives the same one.
+/// Generates a correct history. The same seed always produces the same history.
 pub fn generate(seed: u64, size: Size) -> History {
     let server = || Server { model: Model::fresh(), applied: 0, watches: BTreeMap::new() };
     let mut world = World {
@@ -145,14 +148,14 @@ impl World {
                 self.expire(client_index)
             }
             _ if self.rng.one_in(20) => {
-                // A new leader: the epoch goes up, the counter restarts.
+                // Simulate a new leader, which increments the epoch and resets the counter.
                 self.zxid = ((self.zxid >> 32) + 1) << 32;
             }
             _ => self.now_ms += 100,
         }
     }
 
-    /// Commits a txn.
+    /// Commits a transaction and returns its log index.
     fn commit(&mut self, session: i64, cxid: i32, request: &Request) -> usize {
         self.zxid += 1;
         let zxid = self.zxid;
@@ -303,7 +306,7 @@ impl World {
         self.record(Event::Invoke { call, session, cxid, request });
     }
 
-    /// The client's server takes the next step with the client's oldest request.
+    /// Lets the client's server take the next step in processing the client's oldest request.
     fn serve(&mut self, client_index: usize) {
         let client = &self.clients[client_index];
         let (Some(server), Some(head)) = (client.server, client.queue.front()) else { return };
@@ -361,7 +364,7 @@ impl World {
         self.clients[client_index].inbox.push_back((event, Some(pending.request)));
     }
 
-    /// A server applies the next txn: watches fire, then its writer is answered.
+    /// Applies the next transaction on a server, fires its watches, and then replies to the writer.
     fn apply(&mut self, server: usize) {
         let log_index = self.servers[server].applied;
         let Some(txn) = self.log.get(log_index) else { return };
@@ -418,7 +421,7 @@ impl World {
         }
     }
 
-    /// The client hears the next thing.
+    /// Delivers the next reply or watch event to the client.
     fn deliver(&mut self, client_index: usize) {
         let Some((event, request)) = self.clients[client_index].inbox.pop_front() else { return };
         let client = &mut self.clients[client_index];
@@ -452,7 +455,7 @@ impl World {
         }
     }
 
-    /// The session is over; the client comes back with another.
+    /// Replaces the client's ended session with a new one.
     fn replace_session(&mut self, client_index: usize) {
         let session = self.clients[client_index].session;
         for server in &mut self.servers {
@@ -470,7 +473,7 @@ impl World {
             watchers.remove(&session);
         }
 
-        // What was sent before the cut may have come or not.
+        // Messages that were sent before the disconnect may or may not arrive.
         while !self.clients[client_index].inbox.is_empty() && self.rng.one_in(2) {
             self.deliver(client_index);
             if self.clients[client_index].session != session {
@@ -478,7 +481,7 @@ impl World {
             }
         }
 
-        // What was asked for may be done or not.
+        // Outstanding writes may or may not be committed.
         let queue = std::mem::take(&mut self.clients[client_index].queue);
         for pending in queue {
             let write = pending.request.is_write() && pending.txn.is_none();
@@ -503,7 +506,7 @@ impl World {
         }
     }
 
-    /// A client reconnects, to a server that is not older than the last zxid that it saw.
+    /// Reconnects a client to a server that has applied the last zxid that the client saw.
     fn attach(&mut self, client_index: usize) {
         let session = self.clients[client_index].session;
         let last_zxid = self.clients[client_index].last_zxid;
@@ -530,7 +533,7 @@ impl World {
         }
     }
 
-    /// Handles one watch as setWatches does: it fires at once, or is set again.
+    /// Restores one watch as setWatches does. The watch either fires immediately or is set again.
     fn restore_watch(
         &mut self,
         client_index: usize,

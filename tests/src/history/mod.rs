@@ -1,13 +1,13 @@
-//! What clients saw, and whether a ZooKeeper ensemble may show it.
+//! Checks whether a correct ZooKeeper ensemble could have produced what clients observed.
 //!
-//! A [`History`] is a list of events in real time and the txns that the ensemble committed. Every
-//! reply carries a zxid, and that is its certificate: [`check`] replays the txns in the order of
-//! their zxids on a simple tree, compares every answer with the state at its zxid, and then checks
-//! whether that order fits what happened in real time. It searches nothing, so it is exact and takes
-//! about n log n. The zxids are not trusted: an order that fits is valid, whatever its source.
+//! A [`History`] contains client events in real-time order and the transactions that the ensemble
+//! committed. [`check`] replays the transactions in zxid order on a model tree, compares every
+//! reply with the state at the reply's zxid, and verifies that this order is consistent with real
+//! time. No search is needed, so the check is exact and takes about O(n log n) time. The zxids do
+//! not have to be trusted, because any consistent order is valid, whatever its source.
 //!
-//! [`mod@generate`] makes correct histories, [`mutate`] plants one anomaly in them; by these the
-//! checker itself is checked. No server, socket or clock in here.
+//! To test the checker itself, [`mod@generate`] produces correct histories and [`mutate`] plants an
+//! anomaly in them. This module uses no servers, sockets or clocks.
 
 pub mod record;
 pub mod replay;
@@ -19,22 +19,22 @@ pub mod mutate;
 
 pub use record::{Anomaly, Committed, Entry, Event, History, Kind, Promises, Reply, Request, Rule};
 
-/// How much was checked, so that a test can see that it was enough.
+/// Counts of what was checked, which let a test assert that its coverage was sufficient.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Calls that were made.
+    /// The number of calls that clients made.
     pub calls: usize,
-    /// Of these, calls that were never answered.
+    /// The number of calls that never received a reply.
     pub unknown: usize,
-    /// Answers to reads that were compared with the tree.
+    /// The number of reads that were compared with the tree.
     pub reads: usize,
-    /// Txns that were replayed.
+    /// The number of replayed transactions.
     pub txns: usize,
-    /// Watch events that were accounted for.
+    /// The number of checked watch events.
     pub watches: usize,
-    /// Operations for which an order was searched, where that was done as well.
+    /// The number of operations that the linearizability search covered, if it ran.
     pub searched: usize,
-    /// Znodes on which that search gave up.
+    /// The number of znodes for which the search reached its step limit.
     pub undecided: usize,
 }
 
@@ -50,8 +50,7 @@ impl std::ops::AddAssign for Summary {
     }
 }
 
-/// Checks a history. The error lists what is wrong with it, at most
-/// [`record::ANOMALIES_MAX`] of each kind.
+/// Checks a history. On failure, returns up to [`record::ANOMALIES_MAX`] anomalies for each rule.
 pub fn check(history: &History, promises: &Promises) -> Result<Summary, Vec<Anomaly>> {
     let calls = record::Calls::of(history).map_err(|anomaly| vec![anomaly])?;
     let mut anomalies = record::Found::default();

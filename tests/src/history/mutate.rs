@@ -1,7 +1,7 @@
 //! Plants one anomaly in a correct history, to test the checker.
 //!
-//! Each kind names the rule that must find it. A kind that does not fit a history plants nothing, so
-//! what was planted is always wrong.
+//! Each kind of anomaly is paired with the rule that must detect it. Nothing is planted if the
+//! history has no suitable place, so a mutated history is always incorrect.
 
 use std::collections::BTreeMap;
 
@@ -19,57 +19,57 @@ use crate::rng::Rng;
 pub enum Plant {
     /// An acknowledged write is lost.
     LostWrite,
-    /// A write is done twice.
+    /// A write is applied twice.
     DoneTwice,
-    /// A txn that no client requested.
+    /// The log contains a transaction that no client requested.
     Invented,
-    /// Two txns are in the wrong order.
+    /// Two transactions are in the wrong order.
     LogDisorder,
-    /// A write takes effect before one that was answered before it was asked for.
+    /// A write is ordered before another write that had already completed when it was sent.
     SwappedWrites,
-    /// A read shows other data.
+    /// A read returns the wrong data.
     WrongData,
-    /// A read shows another version.
+    /// A read returns the wrong version.
     WrongVersion,
-    /// A read shows a child more.
+    /// A read returns an extra child.
     WrongChildren,
-    /// A read does not find a znode.
+    /// A read does not find a znode that exists.
     LostZnode,
-    /// A read finds a znode that is not there, such as an ephemeral of a dead session.
+    /// A read finds a znode that should not exist, such as an ephemeral of an expired session.
     Ghost,
     /// Two stats show different times for one zxid.
     WrongTime,
-    /// A session goes back in time.
+    /// A session sees an older state than it has seen before.
     BackInTime,
-    /// Answers in the wrong order.
+    /// Two replies arrive in the wrong order.
     AnswerDisorder,
     /// A read after a sync shows a state from before the sync.
     StaleSync,
-    /// A sequential znode gets a wrong number.
+    /// A sequential znode gets the wrong sequence number.
     WrongNumber,
-    /// An answer within a multi is missing.
+    /// The reply to a multi lacks one result.
     PartialMulti,
     /// A refused write gets the wrong error.
     WrongError,
-    /// A watch event never comes.
+    /// A watch event is never delivered.
     LostEvent,
-    /// A watch event comes after the answer that shows its change.
+    /// A watch event arrives after a reply that already reflects the change.
     LateEvent,
-    /// A watch event comes twice.
+    /// A watch event is delivered twice.
     TwiceToldEvent,
-    /// A watch event for a path that is not watched.
+    /// A watch event is delivered for a path that is not watched.
     WrongEvent,
-    /// A session is reported as expired, but lives.
+    /// A live session is reported as expired.
     FalseExpiry,
-    /// A session was reported as ended, but the log has no end for it.
+    /// The transaction that ends an expired session is missing from the log.
     LostEnd,
-    /// A session expires before its time.
+    /// A session expires before its timeout.
     EarlyExpiry,
-    /// A session writes after its end.
+    /// A session writes after it has ended.
     WriteAfterEnd,
 }
 
-/// All kinds, each with the rule that finds it.
+/// Every kind of anomaly, paired with the rule that detects it.
 pub const PLANTS: &[(Plant, Rule)] = &[
     (Plant::LostWrite, Rule::Durable),
     (Plant::DoneTwice, Rule::Once),
@@ -98,7 +98,7 @@ pub const PLANTS: &[(Plant, Rule)] = &[
     (Plant::WriteAfterEnd, Rule::SessionEnd),
 ];
 
-/// Plants an anomaly; `None` when there is no place for it.
+/// Returns a copy of the history with one anomaly, or `None` if there is no suitable place for it.
 pub fn plant(history: &History, kind: Plant, rng: &mut Rng) -> Option<History> {
     let mut mutated = history.clone();
     let calls = Calls::of(history).expect("a correct history");
@@ -200,7 +200,7 @@ fn plant_in_log(
             mutated.txns[index].time_ms = 0;
         }
         _ => {
-            // A session's end replaces a refused write that was never answered.
+            // Replace a rejected, unanswered write with the end of a session that writes later.
             let is_unanswered = |txn: &Committed| {
                 matches!(txn.kind, Kind::Refused(_)) && returned(calls, txn).is_none()
             };
@@ -217,7 +217,7 @@ fn plant_in_log(
     Some(())
 }
 
-/// Exchanges the zxids of two writes of which one was answered before the other was asked for.
+/// Swaps the zxids of two writes that did not overlap in time.
 fn swap_writes(
     mutated: &mut History,
     history: &History,
@@ -295,7 +295,7 @@ fn wrong_time(mutated: &mut History, history: &History, rng: &mut Rng) -> Option
     Some(())
 }
 
-/// Changes what a call was answered; false when the kind does not fit.
+/// Corrupts a reply. Returns false if this kind of anomaly does not apply to it.
 fn corrupt_reply(kind: Plant, request: &Request, reply: &mut Reply) -> bool {
     match (kind, reply) {
         (Plant::WrongData, Reply::Data(Some(data), _)) => data.push(b'!'),
@@ -367,8 +367,8 @@ fn session_of(calls: &Calls<'_>, event: &Event) -> i64 {
     }
 }
 
-/// Pairs of entries of one session that follow each other on one connection: first one of `first`,
-/// and the next one of `second`.
+/// Pairs the index of each entry that matches `first` with the index of the next entry on the same
+/// connection that matches `second`.
 fn pairs(
     history: &History,
     calls: &Calls<'_>,
@@ -392,7 +392,7 @@ fn pairs(
     matched
 }
 
-/// Whether this is an answer, other than an error that comes without a txn.
+/// Returns whether the event is a reply with a valid zxid and no error in its header.
 fn answered(event: &Event) -> bool {
     matches!(event, Event::Return { zxid, reply, .. }
         if *zxid > 0 && !matches!(reply, Reply::Failed(_)))
@@ -409,7 +409,7 @@ fn plant_in_timeline(
         Event::Return { call, .. } => call,
         _ => 0,
     };
-    // Both were under way at the same time.
+    // Two calls overlap if the second was sent before the first was answered.
     let overlap = |(from, to): &(usize, usize)| {
         let second = number(*to);
         let mut before = history.entries[..*from].iter().map(|entry| &entry.event);
@@ -453,14 +453,14 @@ fn plant_in_watch_events(
     rng: &mut Rng,
 ) -> Option<()> {
     let fired = |event: &Event| matches!(event, Event::Watch { zxid: Some(_), .. });
-    // The answer that shows the change of a watch event.
+    // Matches a reply that reflects the change which a watch event reported.
     let shows = |from: &Event, to: &Event| match (from, to) {
         (Event::Watch { zxid: Some(changed), .. }, Event::Return { zxid, .. }) => {
             answered(to) && zxid >= changed
         }
         _ => false,
     };
-    // Before a connection's first answer, it is unknown since when a watch is set again.
+    // Until a connection's first reply, it is unknown when its watches were restored.
     let settled = |(from, _): &(usize, usize)| {
         let session_id = session_of(calls, &history.entries[*from].event);
         let before = history.entries[..*from].iter().rev().map(|entry| &entry.event);
@@ -495,21 +495,21 @@ fn plant_in_watch_events(
     Some(())
 }
 
-/// What a session knew, and what a sync of it promised.
+/// The zxids that a session has seen, and the guarantee of its latest sync.
 #[derive(Clone, Copy, Default)]
 struct Synced {
-    /// Newest zxid of the session's answers.
+    /// The highest zxid in the session's replies.
     newest: i64,
-    /// The same before the sync was answered.
+    /// The value of `newest` before the sync was answered.
     before: i64,
-    /// Newest zxid that any client had seen when it was called.
+    /// The highest zxid that any client had seen when the sync was sent.
     floor: i64,
-    /// The index of its answer, while the next event of the session is awaited.
+    /// The index of the sync's reply, if that is the session's latest event.
     index: Option<usize>,
 }
 
-/// Answers a sync, and the read after it, as of before the sync was called; the znode that is read
-/// has not changed since, so only the zxid reveals it.
+/// Backdates the replies to a sync and the following read to a state from before the sync. The
+/// znode has not changed in between, so only the zxid reveals the anomaly.
 fn stale_sync(
     mutated: &mut History,
     history: &History,
@@ -552,7 +552,7 @@ fn stale_sync(
                     session.newest = session.newest.max(*zxid);
                 }
             }
-            // A watch event in between would reveal the age of the answer, too.
+            // A watch event between the two replies would also reveal that they are stale.
             _ => session.index = None,
         }
     }

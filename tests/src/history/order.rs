@@ -1,19 +1,19 @@
-//! One znode, the operations on it, and the search for an order of these that fits real time.
+//! Models the operations on one znode and searches for a linearization of them.
 
 use std::collections::HashMap;
 
 use zk_wire::Code;
 
-/// The owner whose end deletes a znode without a request.
+/// The owner of a znode. When the owner ends, the znode is deleted without a client request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Owner {
     Nobody,
     Session(i64),
-    /// The number of the operation that made the container.
+    /// A container or TTL znode, identified by the operation that created it.
     Container(usize),
 }
 
-/// The modelled part of a znode. Data is identified by a number.
+/// The modeled part of a znode. Each distinct data value is represented by a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Node {
     data: usize,
@@ -39,23 +39,25 @@ pub(super) enum Act {
     Check {
         version: i32,
     },
-    /// A session ends, or a container is reaped: what it owns goes.
+    /// A session ends or a container is reaped, which deletes the znode if it has this owner.
     Ends(Owner),
-    /// What was seen: the version, and the data if that was asked for.
+    /// A read that observed this version and, if requested, this data. `None` means that the znode
+    /// was missing.
     Read(Option<(i32, Option<usize>)>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Unknown,
-    /// Done; the version that the answer showed.
+    /// The action succeeded. Contains the resulting version if the reply included one.
     Done(Option<i32>),
     Failed(Code),
-    /// It changed nothing, and reveals nothing about the state.
+    /// The action had no effect and reveals nothing about the state.
     Nothing,
 }
 
-/// An operation between two places of the record. One without an end may never have been done.
+/// An operation that spans two indexes of the history. If `to` is `NEVER`, the operation was not
+/// answered and may not have taken effect.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     pub acts: Vec<(Act, Outcome)>,
@@ -69,7 +71,7 @@ fn version_matches(version: i32, node: &Node) -> bool {
     version == -1 || version == node.version
 }
 
-/// The state after a successful act; `None` when it cannot have succeeded.
+/// Returns the state after a successful action, or `None` if the action cannot have succeeded.
 fn apply_success(state: State, act: Act, reply_version: Option<i32>) -> Option<State> {
     let next = match (act, state) {
         (Act::Create { data, owner }, None) => Some(Node { data, version: 0, owner }),
@@ -96,7 +98,7 @@ fn apply_success(state: State, act: Act, reply_version: Option<i32>) -> Option<S
     matches_reply.then_some(next)
 }
 
-/// Whether a failure is what this state leads to.
+/// Returns whether the action can fail with `code` in this state.
 fn can_fail(state: State, act: Act, code: Code) -> bool {
     match (code, act) {
         (Code::NODE_EXISTS, _) | (Code::NOT_EMPTY, _) => state.is_some(),
@@ -120,7 +122,7 @@ impl Operation {
                 Outcome::Done(reply_version) => {
                     current = apply_success(current, *act, *reply_version)?
                 }
-                // All of it or nothing.
+                // An operation is atomic, so one failed action discards the earlier ones.
                 Outcome::Unknown => match apply_success(current, *act, None) {
                     Some(next) => current = next,
                     None => return Some(state),
@@ -133,13 +135,13 @@ impl Operation {
     }
 }
 
-/// Calls and returns in the order of the record, as a list from which operations are taken and put
-/// back. Two places for each operation; the last place is the end.
+/// A doubly linked list of calls and returns in real-time order. The search unlinks an operation
+/// when it places it, and relinks it when it backtracks.
 struct Line {
     entries: Vec<(usize, bool)>,
     next: Vec<usize>,
     previous: Vec<usize>,
-    /// The places of an operation's call and return.
+    /// The positions of each operation's call and return in `entries`.
     positions: Vec<(usize, Option<usize>)>,
 }
 
@@ -154,7 +156,7 @@ impl Line {
         }
         sorted.sort_unstable_by_key(|(position, is_call, number)| (*position, !*is_call, *number));
 
-        // The place 0 is the head, and the last one the end.
+        // Position 0 is the list head, and the position after the last entry marks the end.
         let mut entries = vec![(0, true)];
         let mut positions = vec![(0, None); operations.len()];
         for (_, is_call, number) in sorted {
@@ -193,7 +195,7 @@ impl Line {
     }
 }
 
-/// Sets of operations, a bit for each.
+/// A set of operations, with one bit per operation.
 type Bits = Vec<u64>;
 
 fn set_bit(bits: &mut Bits, number: usize, on: bool) {
@@ -205,14 +207,14 @@ fn set_bit(bits: &mut Bits, number: usize, on: bool) {
     }
 }
 
-/// The visited search states: the answered operations that are placed, the znode's state, and the
-/// unanswered operations that are placed. A search state that has used fewer unanswered ones keeps
-/// every option of one that has used more.
+/// The visited search states. Each consists of the answered operations placed so far, the znode's
+/// state, and the unanswered operations placed so far. A state that has used only a subset of
+/// another's unanswered operations can reach everything that the other can.
 #[derive(Default)]
 struct Seen(HashMap<(Bits, State), Vec<Bits>>);
 
 impl Seen {
-    /// Records a search state. False when an equal or better one was visited.
+    /// Records a search state. Returns false if an equal or better state was already visited.
     fn enter(&mut self, answered: &Bits, state: State, pending: &Bits) -> bool {
         let known = self.0.entry((answered.clone(), state)).or_default();
         let is_subset =
@@ -226,19 +228,19 @@ impl Seen {
     }
 }
 
-/// A place in the search.
+/// One level of the depth-first search.
 struct Frame {
-    /// The operations that may come next, and how many of these were tried.
+    /// The operations that may be placed next.
     candidates: Vec<usize>,
     tried: usize,
     state: State,
-    /// The operation that led here.
+    /// The operation that led to this state.
     reached_by: Option<usize>,
 }
 
 impl Line {
-    /// The operations that may be placed next: those called before the first remaining answer.
-    /// Unanswered ones come last, as they need not be placed.
+    /// Returns the operations that may be placed next, which were all called before the first
+    /// remaining reply. Unanswered operations come last, because placing them is optional.
     fn candidates(&self, operations: &[Operation]) -> Vec<usize> {
         let mut answered = Vec::new();
         let mut pending = Vec::new();
@@ -253,7 +255,7 @@ impl Line {
     }
 }
 
-/// Whether some order of the operations fits; `None` when undecided after `steps_max` steps.
+/// Returns whether the operations are linearizable, or `None` if undecided after `steps_max` steps.
 pub(super) fn is_linearizable(operations: &[Operation], steps_max: usize) -> Option<bool> {
     let mut timeline = Line::new(operations);
     let mut remaining = operations.iter().filter(|operation| operation.to != NEVER).count();
@@ -267,7 +269,7 @@ pub(super) fn is_linearizable(operations: &[Operation], steps_max: usize) -> Opt
 
     while remaining > 0 {
         steps += 1;
-        // Every way was tried: something was wrong.
+        // An empty stack means that every order has been ruled out.
         let Some(frame) = stack.last_mut() else { return Some(false) };
         let state = frame.state;
         let Some(number) = frame.candidates.get(frame.tried).copied() else {
@@ -286,7 +288,7 @@ pub(super) fn is_linearizable(operations: &[Operation], steps_max: usize) -> Opt
 
         frame.tried += 1;
         let pending = operations[number].to == NEVER;
-        // An unanswered operation may never have arrived: skip it if it has no effect.
+        // An unanswered operation may never have arrived, so skip it if it has no effect.
         let next = operations[number].step(state).filter(|next| !pending || *next != state);
         let Some(next) = next else { continue };
         let placed = if pending { &mut placed_pending } else { &mut placed_answered };

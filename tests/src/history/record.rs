@@ -1,4 +1,4 @@
-//! The records of a history: calls, replies, watch events, sessions, and committed txns.
+//! Defines the records of a history: calls, replies, watch events and committed transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,36 +6,36 @@ use zk_wire::{Code, Stat};
 
 use crate::drive::model::{Answer, Change};
 
-/// Anomalies that are reported for one rule; the first ones are the most useful.
+/// The maximum number of anomalies that are reported per rule. The earliest are the most useful.
 pub const ANOMALIES_MAX: usize = 8;
 
-/// What a client asks for.
+/// A request that a client sent.
 #[derive(Clone, Debug)]
 pub enum Request {
-    /// One change of the tree.
+    /// A single change to the tree.
     Change(Change),
-    /// Several, all or none.
+    /// Several changes that are applied atomically.
     Multi(Vec<Change>),
-    /// getData, with a watch or without.
+    /// A getData request with its path and watch flag.
     GetData(String, bool),
-    /// exists, with a watch or without.
+    /// An exists request with its path and watch flag.
     Exists(String, bool),
-    /// getChildren2, with a watch or without.
+    /// A getChildren2 request with its path and watch flag.
     Children(String, bool),
-    /// reconfig: lines of servers to add, and ids to remove, each separated by commas.
+    /// A reconfig request with the server lines to add and the IDs to remove, both comma-separated.
     Reconfig(String, String),
     Sync,
-    /// closeSession.
+    /// A closeSession request.
     Close,
 }
 
 impl Request {
-    /// Whether it becomes a txn.
+    /// Returns whether the request produces a transaction.
     pub fn is_write(&self) -> bool {
         !matches!(self, Request::Sync) && self.read_path().is_none()
     }
 
-    /// The path of a read, and whether it leaves a watch.
+    /// Returns the path and the watch flag if the request is a read.
     pub fn read_path(&self) -> Option<(&str, bool)> {
         match self {
             Request::GetData(path, watch)
@@ -46,202 +46,195 @@ impl Request {
     }
 }
 
-/// What a client is answered, without the header.
+/// The contents of a reply that a client received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// Of a change.
+    /// The result of a single change.
     Changed(Answer),
-    /// Of a multi that was done.
+    /// The results of a successful multi.
     Multi(Vec<Answer>),
-    /// Of a multi that was not: which change failed, and why.
+    /// The index and error code of the change that made a multi fail.
     MultiFailed(usize, Code),
-    /// Of getData, and of a reconfig.
+    /// The reply to getData or reconfig.
     Data(Option<Vec<u8>>, Stat),
-    /// Of exists.
+    /// The reply to an exists request.
     Stat(Stat),
-    /// Of getChildren2.
+    /// The reply to getChildren2.
     Children(BTreeSet<String>, Stat),
-    /// Of sync and closeSession.
+    /// The reply to sync or closeSession.
     Done,
-    /// The error of the reply header.
+    /// The error code in the reply header.
     Failed(Code),
 }
 
 /// The kind of a watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Touch {
-    /// The znode appeared.
+    /// The znode was created.
     Created,
-    /// It was deleted.
+    /// The znode was deleted.
     Deleted,
-    /// Its data was set.
+    /// The znode's data was set.
     Data,
-    /// A child of it was created or deleted.
+    /// A child of the znode was created or deleted.
     Children,
 }
 
-/// One thing that a client did or saw. Calls are numbered by the recorder.
+/// An action or observation of a client. The recorder assigns the call numbers.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The client sends requests behind a handshake that is not answered yet.
+    /// The client starts to send requests without waiting for the handshake's reply.
     Connecting { session: i64 },
-    /// A connection serves the session: a new one or the next one.
+    /// The session was opened, or resumed on a new connection.
     Attached {
         session: i64,
-        /// The timeout that was agreed on, in ms.
+        /// The negotiated session timeout.
         timeout_ms: i64,
     },
-    /// The connection is gone; what was asked for and not answered never will be.
+    /// The connection was lost, so its outstanding requests will never be answered.
     Detached { session: i64 },
     /// The client learned that its session has expired.
     Expired { session: i64 },
-    /// A request goes out.
+    /// The client sent a request.
     Invoke {
-        /// The number of the call, never used twice.
+        /// The unique number of the call.
         call: u64,
         session: i64,
         /// The xid, unique among the writes of the session.
         cxid: i32,
-        /// What is asked for.
         request: Request,
     },
-    /// Its answer has come.
+    /// The client received a reply.
     Return {
         /// The number of the call.
         call: u64,
         /// The zxid of the reply header.
         zxid: i64,
-        /// The answer.
         reply: Reply,
     },
-    /// A watch event has come.
+    /// The client received a watch event.
     Watch {
         session: i64,
-        /// The zxid of the event, when the server gives one.
+        /// The zxid of the event, if the server sent one.
         zxid: Option<i64>,
-        /// What happened.
         touch: Touch,
-        /// Where.
         path: String,
     },
 }
 
-/// An event with its time. The order of the entries is the order in real time.
+/// A timestamped event. Entries are stored in real-time order.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// In ms, on a clock that the leaders share (see [`Committed::time_ms`]).
+    /// The time on the clock that the leaders also use (see [`Committed::time_ms`]).
     pub at_ms: i64,
-    /// What happened.
     pub event: Event,
 }
 
 impl Entry {
-    /// Whether this entry reports an expired session to a client.
+    /// Returns whether this entry reports an expired session to a client.
     pub fn is_expiry(&self) -> bool {
         matches!(self.event, Event::Expired { .. })
     }
 }
 
-/// What a committed txn was.
+/// The kind of a committed transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The write of a client, done.
+    /// A client's write succeeded.
     Write,
-    /// The write of a client, refused.
+    /// A client's write was rejected.
     Refused(Code),
-    /// A session begins.
+    /// A session was created.
     Begin,
-    /// A session begins to end in several txns.
+    /// A session started to close, which takes several transactions.
     Ending,
-    /// These ephemerals of such a session are deleted.
+    /// These ephemeral znodes of a closing session were deleted.
     Swept(Vec<String>),
-    /// A session ends, closed or expired.
+    /// A session was closed or expired.
     End,
     /// The server deleted this container or TTL znode by itself.
     Reaped(String),
-    /// A reconfig that an operator has asked for.
+    /// An operator changed the membership with a reconfig.
     Members,
-    /// The session's client has connected again.
+    /// The session's client reconnected.
     Resume,
 }
 
-/// A txn from the logs of the members, which must agree about it.
+/// A committed transaction, which must be identical in the logs of all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
     pub zxid: i64,
-    /// The session; 0 for what the server did by itself.
+    /// The session ID, or 0 for a transaction that the server initiated.
     pub session: i64,
-    /// The xid of the request; 0 for sessions.
+    /// The xid of the request, or 0 for a session transaction.
     pub cxid: i32,
-    /// The leader's clock, in ms.
+    /// The time on the leader's clock.
     pub time_ms: i64,
-    /// What it was.
     pub kind: Kind,
 }
 
-/// What happened.
+/// The record of a test run, as seen by the clients and in the transaction log.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// What clients did and saw.
+    /// The client events, in real-time order.
     pub entries: Vec<Entry>,
-    /// What was committed, in the order of the log.
+    /// The committed transactions, in log order.
     pub txns: Vec<Committed>,
 }
 
-/// What is promised beyond Apache's guarantees, or measured in time.
+/// The optional guarantees to check, which either go beyond ZooKeeper's or depend on timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promises {
     /// A read after a `sync` shows everything that any client saw before the sync was called.
     pub linearizable_sync: bool,
-    /// An answer shows every earlier write of its session that ever takes effect, also one whose
-    /// connection was lost.
+    /// A reply reflects every earlier write of its session that ever takes effect, even if that
+    /// write's connection was lost.
     pub session_order: bool,
-    /// A session expires no earlier than its timeout, less this many ms, after it was last heard
-    /// of. `None`: expiry times are not checked.
+    /// How much earlier than its timeout a session may expire, counted from its last activity. If
+    /// `None`, expiry times are not checked.
     pub expiry_slack_ms: Option<i64>,
 }
 
-/// The promise that is broken.
+/// A consistency rule that a history can violate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
-    /// The record itself contradicts itself: the recorder is wrong, not the server.
+    /// The history must be well formed. A violation is a bug in the recorder, not in the server.
     Malformed,
-    /// Zxids of the log ascend.
+    /// The zxids in the log are strictly increasing.
     TxnOrder,
-    /// A request is done once at most.
+    /// A request is applied at most once.
     Once,
-    /// Every txn was asked for.
+    /// Every write in the log was requested by a client.
     Invented,
-    /// An acknowledged write is in the log, at the zxid of its answer.
+    /// An acknowledged write is in the log, at the zxid of its reply.
     Durable,
-    /// The answer to a write matches the tree before it.
+    /// The reply to a write is consistent with the state of the tree before the write.
     Result,
     /// A read shows the tree as it was at its zxid.
     Read,
     /// All stats show the same time for the same zxid.
     Time,
-    /// A later call has the higher zxid.
+    /// A write has a higher zxid than any that a client had seen before it was sent.
     RealTime,
-    /// A session's answers come in order, and none is older than one before.
+    /// A session's replies arrive in order, and their zxids never decrease.
     SessionOrder,
     /// A read after a sync is up to date.
     Sync,
-    /// A session does nothing after its end, and ends when it should.
+    /// A session ends when it should, and does nothing afterward.
     SessionEnd,
-    /// A watch event comes before the answer that shows the change.
+    /// A watch event arrives before any reply that reflects the change.
     WatchMissed,
-    /// No watch event without a watch and a change.
+    /// Every watch event corresponds to a watch and a change.
     WatchUnexpected,
-    /// Watch events come in the order of the changes.
+    /// Watch events arrive in the order of the changes.
     WatchOrder,
 }
 
 /// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
-    /// Which promise is broken.
     pub rule: Rule,
-    /// What was seen, and what should have been.
+    /// A description of the observed and the expected behavior.
     pub text: String,
 }
 
@@ -251,49 +244,47 @@ impl std::fmt::Display for Anomaly {
     }
 }
 
-/// Collects anomalies.
+/// The anomalies that a check has found so far.
 #[derive(Debug, Default)]
 pub struct Found(Vec<Anomaly>);
 
 impl Found {
-    /// Adds an anomaly.
+    /// Adds an anomaly, unless its rule has already reached [`ANOMALIES_MAX`].
     pub fn add(&mut self, rule: Rule, text: String) {
         if self.0.iter().filter(|anomaly| anomaly.rule == rule).count() < ANOMALIES_MAX {
             self.0.push(Anomaly { rule, text });
         }
     }
 
-    /// `Ok` without anomalies, else all of them.
+    /// Returns the anomalies as an error if there are any.
     pub fn finish(self) -> Result<(), Vec<Anomaly>> {
         if self.0.is_empty() { Ok(()) } else { Err(self.0) }
     }
 }
 
-/// A call with its answer.
+/// A request paired with its reply.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
     pub session: i64,
-    /// The xid.
     pub cxid: i32,
-    /// What was asked for.
     pub request: &'a Request,
-    /// Zxid and answer, if it came.
+    /// The zxid and contents of the reply, if one arrived.
     pub returned: Option<(i64, &'a Reply)>,
 }
 
 /// All calls of a history.
 #[derive(Debug)]
 pub struct Calls<'a> {
-    /// In the order in which they were made.
+    /// The calls in the order in which they were made.
     pub list: Vec<Call<'a>>,
-    /// Place in the list by number.
+    /// The index in `list` of each call, keyed by call number.
     pub by_number: BTreeMap<u64, usize>,
-    /// Place in the list of the writes, by session and xid.
+    /// The index in `list` of each write, keyed by session and xid.
     pub by_cxid: BTreeMap<(i64, i32), usize>,
 }
 
 impl<'a> Calls<'a> {
-    /// Pairs calls with answers.
+    /// Pairs the requests in a history with their replies.
     pub fn of(history: &'a History) -> Result<Calls<'a>, Anomaly> {
         let mut calls =
             Calls { list: Vec::new(), by_number: BTreeMap::new(), by_cxid: BTreeMap::new() };

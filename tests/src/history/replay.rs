@@ -1,4 +1,4 @@
-//! Replays the committed txns in zxid order and compares every answer with the tree.
+//! Replays the committed transactions in zxid order and compares every reply with a model tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,8 @@ use zk_wire::{Code, Stat};
 use super::record::{Call, Calls, Committed, Found, History, Kind, Reply, Request, Rule, Touch};
 use crate::drive::model::{Answer, Change, Model};
 
-/// Codes that the tree decides. Others (an expired session, a full disk) are not its business.
+/// The error codes that depend only on the tree. The model cannot predict other errors, such as an
+/// expired session or a full disk.
 const TREE_ERRORS: [Code; 5] = [
     Code::NO_NODE,
     Code::NODE_EXISTS,
@@ -16,32 +17,33 @@ const TREE_ERRORS: [Code; 5] = [
     Code::NO_CHILDREN_FOR_EPHEMERALS,
 ];
 
-/// The znode that shows the configuration.
+/// The znode that contains the ensemble's membership.
 const CONFIG: &str = "/zookeeper/config";
 
-/// What the replay has shown.
+/// The facts that a replay collects for the session checks.
 #[derive(Debug, Default)]
 pub struct Replayed {
-    /// What happened to each path, by zxid.
+    /// The changes to each path, in zxid order.
     pub touches: BTreeMap<String, Vec<(i64, Touch)>>,
-    /// Where each session ended: zxid and the leader's time in ms.
+    /// The zxid and the leader's time in milliseconds at which each session ended.
     pub ends: BTreeMap<i64, (i64, i64)>,
-    /// Where each session stopped being served: its end, or the first of several txns of that.
+    /// The zxid and time at which each session stopped being served. If closing a session takes
+    /// several transactions, this is the first of them.
     pub stops: BTreeMap<i64, (i64, i64)>,
     /// The zxid of each write that is in the log, by session and xid.
     pub zxids: BTreeMap<(i64, i32), i64>,
-    /// Those of them that have succeeded.
+    /// The zxids of the successful writes.
     pub done: BTreeSet<i64>,
-    /// Reads that were compared with the tree.
+    /// The number of reads that were compared with the tree.
     pub reads: usize,
 }
 
-/// The time that each zxid was given, learned from stats.
+/// The timestamp of each zxid, as learned from the stats in replies.
 #[derive(Debug, Default)]
 struct Times(BTreeMap<i64, i64>);
 
 impl Times {
-    /// Removes the times from a stat; false when one of them contradicts an earlier stat.
+    /// Clears the timestamps of a stat. Returns false if one of them contradicts an earlier stat.
     fn strip(&mut self, stat: &mut Stat) -> bool {
         let mut is_consistent = true;
         for (zxid, time_ms) in [(stat.czxid, stat.ctime_ms), (stat.mzxid, stat.mtime_ms)] {
@@ -63,7 +65,7 @@ impl Times {
         match reply {
             Reply::Data(_, stat) | Reply::Stat(stat) | Reply::Children(_, stat) => self.strip(stat),
             Reply::Changed(answer) => self.strip_answer(answer),
-            // Not `all`: each stat is to lose its times.
+            // Do not stop at a mismatch, because every stat must have its timestamps cleared.
             Reply::Multi(answers) => {
                 let mut is_consistent = true;
                 for answer in answers {
@@ -84,7 +86,7 @@ struct Replay<'h, 'f> {
     anomalies: &'f mut Found,
 }
 
-/// Replays a history.
+/// Replays a history and adds any violations to `anomalies`.
 pub fn replay(history: &History, calls: &Calls<'_>, anomalies: &mut Found) -> Replayed {
     let model = Model::fresh();
     let times = Times::default();
@@ -120,7 +122,7 @@ pub fn replay(history: &History, calls: &Calls<'_>, anomalies: &mut Found) -> Re
     replay.replayed
 }
 
-/// What a multi or a change would be answered.
+/// Converts the outcome of a multi or a single change into the expected reply.
 fn expected_reply(outcome: Result<Vec<Answer>, (usize, Code)>, request: &Request) -> Reply {
     match (outcome, request) {
         (Ok(list), Request::Multi(_)) => Reply::Multi(list),
@@ -135,7 +137,7 @@ impl Replay<'_, '_> {
         self.replayed.touches.entry(path.to_owned()).or_default().push((zxid, touch));
         if matches!(touch, Touch::Created | Touch::Deleted) {
             let parent = &path[..path.rfind('/').unwrap_or(0)];
-            // Clients call the root "/", the tree calls it "".
+            // The root is "/" for clients, but "" in the model tree.
             let parent = if parent.is_empty() { "/" } else { parent };
             let list = self.replayed.touches.entry(parent.to_owned()).or_default();
             list.push((zxid, Touch::Children));
@@ -162,7 +164,7 @@ impl Replay<'_, '_> {
             }
             Kind::End => {
                 self.replayed.stops.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
-                // A session may be closed and expire at once: the second end does nothing.
+                // A session may be closed and expire at the same time. Only the first end counts.
                 self.replayed.ends.entry(txn.session).or_insert((txn.zxid, txn.time_ms));
                 let owned = self.model.nodes.iter();
                 let owned = owned.filter(|(_, node)| node.stat.ephemeral_owner == txn.session);
@@ -177,7 +179,7 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// The server deletes a znode by itself.
+    /// Replays a deletion that the server initiated.
     fn delete(&mut self, path: &str, zxid: i64) {
         match self.model.change(&Change::Delete(path.to_owned(), -1), 0, zxid, 0) {
             Ok(_) => self.touch(path, zxid, Touch::Deleted),
@@ -213,7 +215,7 @@ impl Replay<'_, '_> {
                 self.reconfig(txn, &name, call);
                 return;
             }
-            // It came too late, or from another server than the session's.
+            // The close arrived too late, or through a server that does not own the session.
             Request::Close if matches!(txn.kind, Kind::Refused(_)) => return,
             other => {
                 self.anomalies.add(Rule::Invented, format!("{name} was requested as {other:?}"));
@@ -238,7 +240,8 @@ impl Replay<'_, '_> {
         self.compare(Rule::Result, &name, reply, &expected);
     }
 
-    /// The model has no configuration: only the answer's place in the order is checked.
+    /// Checks that the reply to a reconfig matches its log entry. The model does not track the
+    /// membership itself.
     fn reconfig(&mut self, txn: &Committed, name: &str, call: &Call<'_>) {
         if txn.kind == Kind::Write {
             self.touch(CONFIG, txn.zxid, Touch::Data);
@@ -258,7 +261,7 @@ impl Replay<'_, '_> {
         }
     }
 
-    /// Applies the changes; returns the expected answer.
+    /// Applies the changes and returns the expected reply.
     fn change(&mut self, txn: &Committed, changes: &[Change], request: &Request) -> Reply {
         let outcome = match changes {
             [change] if matches!(request, Request::Change(_)) => {
@@ -313,7 +316,7 @@ impl Replay<'_, '_> {
             (Some(stat), Request::Children(..)) => Reply::Children(self.model.children(key), stat),
             (Some(stat), _) => Reply::Stat(stat),
         };
-        // The model keeps no time: only the initial znodes have the time 0.
+        // All timestamps in the model are 0, so `compare` checks the reply's separately.
         let name = format!("{:?} at {zxid:#x}", call.request);
         self.compare(Rule::Read, &name, reply, &expected);
     }

@@ -1,4 +1,5 @@
-//! Goes through a history in real time: the order between sessions, within each, and of watches.
+//! Scans a history in real-time order to check the ordering of replies and watch events, both
+//! within and across sessions.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,10 +7,10 @@ use super::record::{Call, Calls, Event, Found, History, Promises, Reply, Request
 use super::replay::Replayed;
 use zk_wire::Code;
 
-/// What a one-shot watch waits for.
+/// The kind of change that triggers a one-shot watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
-    /// The znode itself.
+    /// A change to the znode itself.
     Data,
     Children,
 }
@@ -23,15 +24,15 @@ impl Class {
     }
 }
 
-/// A watch that a client has set and not heard of.
+/// A watch that a client has set and has not yet received an event for.
 #[derive(Clone, Copy, Debug)]
 struct Armed {
-    /// What will fire it.
+    /// The change that will fire the watch.
     trigger: Option<(i64, Touch)>,
-    /// The connection was lost since, and the next one has had no answer yet: changes made
-    /// meanwhile are reported as one event.
+    /// Whether the connection was lost and the next one has not received a reply yet. Changes in
+    /// this period are reported as a single event.
     is_restoring: bool,
-    /// It waits for a znode to appear.
+    /// Whether the watch waits for the znode to be created.
     absent: bool,
 }
 
@@ -39,32 +40,33 @@ struct Armed {
 struct Session {
     attached: bool,
     timeout_ms: i64,
-    /// Its end was reported to the client.
+    /// Whether the client has been told that the session ended.
     has_ended: bool,
     outstanding: VecDeque<usize>,
-    /// Newest zxid of its answers.
+    /// The highest zxid in the session's replies.
     seen_zxid: i64,
-    /// Newest change that an event reported, on this connection.
+    /// The highest zxid that a watch event has reported on this connection.
     notified_zxid: i64,
-    /// Newest zxid of the writes that it has asked for, answered or not.
+    /// The highest zxid of the session's successful writes, whether or not they were answered.
     written: i64,
-    /// The same before a handshake that is not answered yet. If the client gives that one up, it may reach the
-    /// leader after the next one, and the writes behind it have no place in the session's order.
+    /// The value of `written` before the pending handshake. If the client abandons that handshake,
+    /// it may reach the leader after the next one, so the writes sent after it are not ordered
+    /// within the session.
     written_before: Option<i64>,
-    /// What a read must show because of a sync.
+    /// The lowest zxid that a read may return because of an earlier sync.
     synced: i64,
-    /// When a request was sent that was answered.
+    /// The time at which the latest answered request was sent.
     last_active_ms: Option<i64>,
     watches: BTreeMap<(String, Class), Armed>,
 }
 
-/// What holds at the moment a call is made.
+/// The state at the moment when a call was made.
 #[derive(Clone, Copy, Debug, Default)]
 struct Made {
     at_ms: i64,
-    /// Newest zxid that any client had seen.
+    /// The highest zxid that any client had seen.
     seen_zxid: i64,
-    /// Newest zxid of the session's earlier writes.
+    /// The highest zxid of the session's earlier writes.
     written: i64,
 }
 
@@ -75,12 +77,12 @@ struct Scan<'h, 'f> {
     anomalies: &'f mut Found,
     sessions: BTreeMap<i64, Session>,
     call_starts: Vec<Made>,
-    /// Newest zxid that any client has seen so far.
+    /// The highest zxid that any client has seen so far.
     seen_zxid: i64,
     watches: usize,
 }
 
-/// Scans a history; returns the number of watch events.
+/// Checks the ordering rules and returns the number of watch events.
 pub fn scan(
     history: &History,
     promises: &Promises,
@@ -160,7 +162,7 @@ impl Scan<'_, '_> {
             Request::Close => self.replayed.ends.get(&call.session).map(|(zxid, _)| *zxid),
             _ => self.replayed.zxids.get(&(call.session, call.cxid)).copied(),
         };
-        // A session may have expired before it asked for its end.
+        // The session may have expired before the client asked to close it.
         let expired = matches!(call.request, Request::Close)
             && !matches!(call.returned, Some((_, Reply::Done)));
         if let Some(zxid) = logged.filter(|zxid| *zxid <= self.seen_zxid && !expired) {
@@ -187,7 +189,7 @@ impl Scan<'_, '_> {
     fn returned(&mut self, index: usize, zxid: i64, reply: &Reply) {
         let call = &self.calls.list[index];
         let failed = matches!(reply, Reply::Failed(code) if *code != Code::NO_NODE);
-        // The first zxid of an epoch has no txn: its state is that of the previous txn.
+        // The first zxid of an epoch has no transaction, so its state is that of the previous one.
         if zxid & 0xffff_ffff != 0 {
             self.seen_zxid = self.seen_zxid.max(zxid);
         }
@@ -198,8 +200,8 @@ impl Scan<'_, '_> {
             let text = format!("{:#x} hears of {:?} out of order", call.session, call.request);
             self.anomalies.add(Rule::SessionOrder, text);
         }
-        // Errors without a txn may have any zxid. A read at zxid 0 is not such an error: it shows
-        // the state of an empty server, and its watch is set.
+        // An error without a transaction may have any zxid. A read at zxid 0 is still checked,
+        // because it shows the state of an empty server and sets its watch.
         if zxid < 0 || (failed && (zxid == 0 || !call.request.is_write())) {
             return;
         }
@@ -265,7 +267,7 @@ impl Scan<'_, '_> {
         session.watches.entry((path.to_owned(), class)).or_insert(armed);
     }
 
-    /// Whether a znode that was not there at first is not there at `zxid`.
+    /// Returns whether a znode that did not exist initially is absent at `zxid`.
     fn is_absent(&self, path: &str, zxid: i64) -> bool {
         let list = self.replayed.touches.get(path).map_or(&[][..], Vec::as_slice);
         let until = list.partition_point(|(touched, _)| *touched <= zxid);
@@ -274,11 +276,12 @@ impl Scan<'_, '_> {
         last.is_none_or(|(_, touch)| *touch == Touch::Deleted)
     }
 
-    /// Watches that had to fire before an answer at `zxid`.
+    /// Reports the watches that should have fired before a reply at `zxid`.
     fn check_missed_watches(&mut self, session_id: i64, zxid: i64) {
         let Some(session) = self.sessions.get(&session_id) else { return };
         let late = |path: &str, watch: &Armed| {
-            // A client gets no event for a znode that was created and deleted while it was away.
+            // A client gets no event for a znode that was created and deleted while it was
+            // disconnected.
             let excused = watch.is_restoring && watch.absent && self.is_absent(path, zxid);
             watch.trigger.is_some_and(|(trigger, _)| trigger <= zxid) && !excused
         };
@@ -292,8 +295,8 @@ impl Scan<'_, '_> {
         }
     }
 
-    /// After the first answer of a connection, watches are restored: each one that has not fired by
-    /// then is active, and waits for a change after that answer.
+    /// Marks the watches as restored after a connection's first reply. Any watch that has not fired
+    /// by then waits for a change after that reply.
     fn settle_watches(&mut self, session_id: i64, zxid: i64) {
         let mut watches = std::mem::take(&mut self.sessions.entry(session_id).or_default().watches);
         for ((path, class), watch) in watches.iter_mut().filter(|(_, watch)| watch.is_restoring) {
@@ -316,7 +319,7 @@ impl Scan<'_, '_> {
                 touch == expected && zxid.is_none_or(|zxid| zxid == trigger_zxid)
             };
             if matches && session.attached {
-                // An event that sums up several changes has no single zxid.
+                // An event that combines several changes has no single zxid.
                 changed = changed.max(Some(if watch.is_restoring { 0 } else { trigger_zxid }));
                 session.watches.remove(&key);
             }
@@ -381,7 +384,7 @@ mod tests {
         History { entries, txns }
     }
 
-    /// A client of a server that has nothing yet looks for a znode that comes later.
+    /// Returns events in which a client of an empty server watches a znode that is created later.
     fn early_watch(read_zxid: i64, event_zxid: i64) -> Vec<Event> {
         let exists = Request::Exists("/c".to_owned(), true);
         let path = "/c".to_owned();
@@ -423,8 +426,8 @@ mod tests {
         }
     }
 
-    /// A server whose disk does nothing answers reads at zxid 0 to a session that a quorum has
-    /// opened; the watches that they leave are watches.
+    /// A server with a stalled disk answers reads at zxid 0 for a session that a quorum has opened.
+    /// The watches that these reads set must still fire.
     #[test]
     fn a_watch_of_a_read_at_zxid_0_stands() {
         for zxid in [0, 2] {
