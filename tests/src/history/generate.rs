@@ -334,7 +334,7 @@ impl World {
     }
 
     fn read(&mut self, client_index: usize, server: usize, request: &Request) -> Reply {
-        let (path, watch) = request.read_path().expect("a read");
+        let (path, watch) = request.read_path().expect("the request is a read");
         let session = self.clients[client_index].session;
         let server = &mut self.servers[server];
         let key = if path == "/" { "" } else { path };
@@ -356,10 +356,12 @@ impl World {
 
     /// Answers the client's oldest request.
     fn reply(&mut self, client_index: usize, reply: Reply) {
-        let server = self.clients[client_index].server.expect("who asks is attached");
+        let server =
+            self.clients[client_index].server.expect("a client with a request is connected");
         let applied = self.servers[server].applied;
         let zxid = applied.checked_sub(1).map_or(0, |last| self.log[last].committed.zxid);
-        let pending = self.clients[client_index].queue.pop_front().expect("it asked");
+        let pending =
+            self.clients[client_index].queue.pop_front().expect("the client has a queued request");
         let event = Event::Return { call: pending.call, zxid, reply };
         self.clients[client_index].inbox.push_back((event, Some(pending.request)));
     }
@@ -377,7 +379,10 @@ impl World {
             replica.model.close_session(session, zxid);
         }
         for change in &txn.changes {
-            replica.model.change(change, session, zxid, time_ms).expect("the leader did it");
+            replica
+                .model
+                .change(change, session, zxid, time_ms)
+                .expect("the change succeeded on the leader");
         }
 
         for (path, touch) in touches {
@@ -439,7 +444,7 @@ impl World {
             Event::Return { zxid, reply, .. } => {
                 client.unanswered.pop_front();
                 client.last_zxid = client.last_zxid.max(*zxid);
-                let request = request.as_ref().expect("answers come with their request");
+                let request = request.as_ref().expect("a reply is queued with its request");
                 if let Some((path, true)) = request.read_path() {
                     client
                         .watches

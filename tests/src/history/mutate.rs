@@ -101,7 +101,7 @@ pub const PLANTS: &[(Plant, Rule)] = &[
 /// Returns a copy of the history with one anomaly, or `None` if there is no suitable place for it.
 pub fn plant(history: &History, kind: Plant, rng: &mut Rng) -> Option<History> {
     let mut mutated = history.clone();
-    let calls = Calls::of(history).expect("a correct history");
+    let calls = Calls::of(history).expect("the input history is correct");
     match kind {
         Plant::LostWrite
         | Plant::DoneTwice
@@ -317,7 +317,7 @@ fn corrupt_reply(kind: Plant, request: &Request, reply: &mut Reply) -> bool {
         (Plant::WrongNumber, Reply::Changed(Answer::Created(path, _)))
             if path.ends_with(char::is_numeric) =>
         {
-            let last = path.pop().expect("not empty");
+            let last = path.pop().expect("the path ends with a digit");
             path.push(if last == '9' { '0' } else { (last as u8 + 1) as char });
         }
         (Plant::PartialMulti, Reply::Multi(answers)) => {

@@ -311,7 +311,9 @@ impl<'a> Calls<'a> {
                         Some(Some(_)) => {
                             return malformed(format!("call {call} is answered twice"));
                         }
-                        None => return malformed(format!("call {call} is answered, not made")),
+                        None => {
+                            return malformed(format!("call {call} has a reply but no request"));
+                        }
                     }
                 }
                 _ => {}

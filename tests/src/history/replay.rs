@@ -105,7 +105,7 @@ pub fn replay(history: &History, calls: &Calls<'_>, anomalies: &mut Found) -> Re
     let mut last = i64::MIN;
     for txn in &history.txns {
         if txn.zxid <= last {
-            let text = format!("{:#x} is logged behind {last:#x}", txn.zxid);
+            let text = format!("{:#x} is logged after {last:#x}", txn.zxid);
             replay.anomalies.add(Rule::TxnOrder, text);
             continue;
         }
@@ -156,7 +156,10 @@ impl Replay<'_, '_> {
                     let owner = self.model.stat(path).map(|stat| stat.ephemeral_owner);
                     if owner != Some(txn.session) || !self.replayed.stops.contains_key(&txn.session)
                     {
-                        let text = format!("{path} of {owner:x?} goes at {:#x}", txn.zxid);
+                        let text = format!(
+                            "{path} (owner {owner:x?}) is wrongly deleted at {:#x}",
+                            txn.zxid
+                        );
                         self.anomalies.add(Rule::SessionEnd, text);
                     }
                     self.delete(path, txn.zxid);
@@ -183,9 +186,9 @@ impl Replay<'_, '_> {
     fn delete(&mut self, path: &str, zxid: i64) {
         match self.model.change(&Change::Delete(path.to_owned(), -1), 0, zxid, 0) {
             Ok(_) => self.touch(path, zxid, Touch::Deleted),
-            Err(code) => {
-                self.anomalies.add(Rule::Result, format!("{path} is reaped at {zxid:#x}: {code:?}"))
-            }
+            Err(code) => self
+                .anomalies
+                .add(Rule::Result, format!("{path} cannot be reaped at {zxid:#x}: {code:?}")),
         }
     }
 
@@ -229,7 +232,7 @@ impl Replay<'_, '_> {
         };
         let should_succeed = !matches!(expected, Reply::Failed(_) | Reply::MultiFailed(..));
         if should_succeed != (txn.kind == Kind::Write) {
-            let text = format!("{name} is logged as {:?}, and should be {expected:?}", txn.kind);
+            let text = format!("{name} is logged as {:?}, but should be {expected:?}", txn.kind);
             self.anomalies.add(Rule::Result, text);
         }
 
@@ -256,7 +259,7 @@ impl Replay<'_, '_> {
             _ => false,
         };
         if !is_consistent {
-            let text = format!("{name} is logged as {:?}, and answered {reply:?}", txn.kind);
+            let text = format!("{name} is logged as {:?}, but returned {reply:?}", txn.kind);
             self.anomalies.add(Rule::Result, text);
         }
     }
@@ -289,11 +292,10 @@ impl Replay<'_, '_> {
         let mut reply = reply.clone();
         if !self.times.strip_reply(&mut reply) {
             self.anomalies
-                .add(Rule::Time, format!("{name} tells another time than before: {reply:?}"));
+                .add(Rule::Time, format!("{name} contradicts an earlier timestamp: {reply:?}"));
         }
         if reply != *expected {
-            self.anomalies
-                .add(rule, format!("{name} was answered {reply:?}, should be {expected:?}"));
+            self.anomalies.add(rule, format!("{name} returned {reply:?}, expected {expected:?}"));
         }
     }
 
@@ -338,7 +340,8 @@ impl Replay<'_, '_> {
             };
             if must_be_logged && logged != Some(zxid) {
                 let name = format!("{:?} of session {:#x}", call.request, call.session);
-                let text = format!("{name} was acknowledged as {zxid:#x} and is at {logged:x?}");
+                let text =
+                    format!("{name} was acknowledged as {zxid:#x} but logged at {logged:x?}");
                 self.anomalies.add(Rule::Durable, text);
             }
         }

@@ -232,7 +232,7 @@ pub fn search(entries: &[Entry], steps_max: usize) -> Result<Searched, String> {
             }
             Some(false) => {
                 let count = register.operations.len();
-                return Err(format!("{path}: no order of {count} operations fits what was told"));
+                return Err(format!("{path}: no order of {count} operations matches the replies"));
             }
             None => searched.undecided += 1,
         }
@@ -320,7 +320,7 @@ mod tests {
         script.create(1, 0).set(1, "a").is_set(1, 1).synced_read(2).sees(2, 1, "a");
         assert_eq!(script.result(), Ok(Searched { znodes: 1, operations: 3, undecided: 0 }));
         script.synced_read(3).sees(3, 0, "new");
-        assert!(script.result().is_err(), "an old value behind a new one");
+        assert!(script.result().is_err(), "an old value was read after a newer one");
     }
 
     #[test]
@@ -333,7 +333,7 @@ mod tests {
             script.is_set(2, if first == "b" { 1 } else { 2 });
             assert!(script.result().is_ok(), "{first}");
             script.synced_read(3).sees(3, 1, first);
-            assert!(script.result().is_err(), "{first}: back again");
+            assert!(script.result().is_err(), "{first}: an overwritten value reappeared");
         }
     }
 
@@ -352,7 +352,7 @@ mod tests {
             .sees(3, 1, "lost")
             .synced_read(3)
             .sees(3, 0, "new");
-        assert!(script.result().is_err(), "heard, and then not");
+        assert!(script.result().is_err(), "an observed write was rolled back");
     }
 
     #[test]
@@ -362,7 +362,7 @@ mod tests {
             script.create(1, flags).synced_read(2).sees_nothing(2);
             assert_eq!(script.result().is_ok(), may_disappear, "{flags}");
             script.synced_read(2).sees(2, 0, "new");
-            assert!(script.result().is_err(), "{flags}: it does not come back");
+            assert!(script.result().is_err(), "{flags}: a deleted znode reappeared");
         }
     }
 

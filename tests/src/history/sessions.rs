@@ -121,8 +121,10 @@ impl Scan<'_, '_> {
                 let session_id = *session;
                 let session = self.sessions.entry(session_id).or_default();
                 if session.has_ended {
-                    self.anomalies
-                        .add(Rule::SessionEnd, format!("{session_id:#x} is served after its end"));
+                    self.anomalies.add(
+                        Rule::SessionEnd,
+                        format!("session {session_id:#x} was resumed after it ended"),
+                    );
                 }
                 session.attached = true;
                 session.timeout_ms = *timeout_ms;
@@ -140,7 +142,7 @@ impl Scan<'_, '_> {
             }
             Event::Expired { session } => {
                 if !self.replayed.ends.contains_key(session) {
-                    let text = format!("{session:#x} is told that it expired, and did not");
+                    let text = format!("live session {session:#x} was reported as expired");
                     self.anomalies.add(Rule::SessionEnd, text);
                 }
                 self.sessions.entry(*session).or_default().has_ended = true;
@@ -167,7 +169,7 @@ impl Scan<'_, '_> {
             && !matches!(call.returned, Some((_, Reply::Done)));
         if let Some(zxid) = logged.filter(|zxid| *zxid <= self.seen_zxid && !expired) {
             let text = format!(
-                "{:?} is {zxid:#x}, but {:#x} was seen before",
+                "{:?} has zxid {zxid:#x}, but {:#x} had already been seen",
                 call.request, self.seen_zxid
             );
             self.anomalies.add(Rule::RealTime, text);
@@ -175,7 +177,7 @@ impl Scan<'_, '_> {
 
         let session = self.sessions.entry(call.session).or_default();
         if !session.attached {
-            let text = format!("{:#x} asks without a connection", call.session);
+            let text = format!("session {:#x} sent a request without a connection", call.session);
             self.anomalies.add(Rule::Malformed, text);
         }
         session.outstanding.push_back(index);
@@ -197,7 +199,10 @@ impl Scan<'_, '_> {
         let session = self.sessions.entry(call.session).or_default();
         let first = session.outstanding.pop_front();
         if first != Some(index) || !session.attached {
-            let text = format!("{:#x} hears of {:?} out of order", call.session, call.request);
+            let text = format!(
+                "session {:#x} received the reply to {:?} out of order",
+                call.session, call.request
+            );
             self.anomalies.add(Rule::SessionOrder, text);
         }
         // An error without a transaction may have any zxid. A read at zxid 0 is still checked,
@@ -209,7 +214,7 @@ impl Scan<'_, '_> {
         let written = if self.promises.session_order { self.call_starts[index].written } else { 0 };
         let newest = session.seen_zxid.max(session.notified_zxid).max(written);
         if zxid < newest {
-            let text = format!("{:#x} sees {zxid:#x} after {newest:#x}", call.session);
+            let text = format!("session {:#x} saw zxid {zxid:#x} after {newest:#x}", call.session);
             self.anomalies.add(Rule::SessionOrder, text);
         }
         session.seen_zxid = session.seen_zxid.max(zxid);
@@ -226,7 +231,8 @@ impl Scan<'_, '_> {
         let closes = matches!(call.request, Request::Close);
         let after = session.has_ended || ended.is_some_and(|end| zxid >= end);
         if after && !closes && !matches!(reply, Reply::Failed(_)) {
-            let text = format!("{:#x} is served at {zxid:#x}, after its end", call.session);
+            let text =
+                format!("session {:#x} was served at {zxid:#x}, after it ended", call.session);
             self.anomalies.add(Rule::SessionEnd, text);
         }
         session.has_ended |= closes;
@@ -236,7 +242,10 @@ impl Scan<'_, '_> {
             request => {
                 let stale = self.promises.linearizable_sync && zxid < session.synced;
                 if stale && request.read_path().is_some() {
-                    let text = format!("{request:?} is {zxid:#x}, synced {:#x}", session.synced);
+                    let text = format!(
+                        "{request:?} returned zxid {zxid:#x} after a sync to {:#x}",
+                        session.synced
+                    );
                     self.anomalies.add(Rule::Sync, text);
                 }
                 self.arm(call, zxid, reply);
@@ -289,8 +298,9 @@ impl Scan<'_, '_> {
         let keys: Vec<_> = list.map(|(key, _)| key.clone()).collect();
         for key in keys {
             let session = self.sessions.entry(session_id).or_default();
-            let watch = session.watches.remove(&key).expect("just found");
-            let text = format!("{session_id:#x} sees {zxid:#x} without {watch:x?} at {key:?}");
+            let watch = session.watches.remove(&key).expect("the key was taken from this map");
+            let text =
+                format!("session {session_id:#x} saw {zxid:#x} before {watch:x?} fired on {key:?}");
             self.anomalies.add(Rule::WatchMissed, text);
         }
     }
@@ -326,13 +336,16 @@ impl Scan<'_, '_> {
         }
 
         let Some(changed) = changed else {
-            let text = format!("{session_id:#x} hears of {touch:?} at {path}, zxid {zxid:x?}");
+            let text = format!(
+                "session {session_id:#x} got an unexpected {touch:?} event on {path}, \
+                     zxid {zxid:x?}"
+            );
             self.anomalies.add(Rule::WatchUnexpected, text);
             return;
         };
         if changed != 0 && changed < session.notified_zxid {
             let text = format!(
-                "{session_id:#x} hears of {changed:#x} behind {:#x}",
+                "session {session_id:#x} received the event for {changed:#x} after {:#x}",
                 session.notified_zxid
             );
             self.anomalies.add(Rule::WatchOrder, text);
@@ -356,7 +369,8 @@ impl Scan<'_, '_> {
             let earliest_ms = last_active_ms + session.timeout_ms - slack_ms;
             if *time_ms < earliest_ms {
                 let text = format!(
-                    "{session_id:#x} expired ({zxid:#x}) at {time_ms} ms, {earliest_ms} ms at best"
+                    "session {session_id:#x} expired index {time_ms} ms (zxid {zxid:#x}), \
+                     but should have lasted until {earliest_ms} ms"
                 );
                 self.anomalies.add(Rule::SessionEnd, text);
             }
@@ -437,7 +451,11 @@ mod tests {
             assert_eq!(result, Ok(expected), "read at {zxid}");
         }
         let anomalies = check(&history(early_watch(0, 2)), &PROMISES).unwrap_err();
-        assert_eq!(anomalies[0].rule, Rule::WatchUnexpected, "the event of another change");
+        assert_eq!(
+            anomalies[0].rule,
+            Rule::WatchUnexpected,
+            "the event belongs to a different change"
+        );
         let mut unseen = early_watch(0, 3);
         unseen.pop();
         let again = Request::Exists("/c".to_owned(), false);
