@@ -63,11 +63,11 @@ pub fn evaluate(figure: &Figure, samples: &[f64]) -> Verdict {
 }
 
 /// The value below which this part of the values lies; 0 for an empty list.
-pub fn part_below(values: &[f64], part: f64) -> f64 {
+pub fn part_below(values: &[f64], fraction: f64) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
-    let at = (sorted.len() as f64 * part) as usize;
-    sorted.get(at).or(sorted.last()).copied().unwrap_or(0.0)
+    let index = (sorted.len() as f64 * fraction) as usize;
+    sorted.get(index).or(sorted.last()).copied().unwrap_or(0.0)
 }
 
 #[cfg(test)]
@@ -80,30 +80,30 @@ mod tests {
     use crate::soak::probe::{READ_MEDIAN, WRITE_LATE, WRITE_MEDIAN};
 
     /// A run of sixty samples.
-    fn run(value: impl FnMut(usize) -> f64) -> Vec<f64> {
+    fn series(value: impl FnMut(usize) -> f64) -> Vec<f64> {
         (0..60).map(value).collect()
     }
 
     /// Goal: each figure that grows with time is found, beginning with a small leak.
     #[test]
     fn what_grows_is_found() {
-        let slow = |from: f64, a_sample: f64| run(|at| from + a_sample * at as f64);
+        let linear = |from: f64, per_sample: f64| series(|index| from + per_sample * index as f64);
         for (figure, samples) in [
             // One MiB a sample, over 250 MiB of znodes.
-            (&MEMORY, slow(250.0, 1.0)),
+            (&MEMORY, linear(250.0, 1.0)),
             // One socket a sample that is never closed.
-            (&FILES, slow(40.0, 1.0)),
-            (&THREADS, slow(6.0, 0.2)),
+            (&FILES, linear(40.0, 1.0)),
+            (&THREADS, linear(6.0, 0.2)),
             // Snapshots of 15 MiB that are never removed.
-            (&DISK, slow(300.0, 15.0)),
+            (&DISK, linear(300.0, 15.0)),
             // No snapshot is taken after the beginning.
-            (&SNAPSHOT_TXNS, run(|at| 10_000.0 + 15_000.0 * at.saturating_sub(25) as f64)),
-            (&SESSIONS, slow(80.0, 5.0)),
-            (&WATCHES, slow(2000.0, 300.0)),
-            (&WRITE_MEDIAN, slow(4.0, 1.0)),
-            (&WRITE_LATE, slow(15.0, 15.0)),
-            (&READ_MEDIAN, slow(1.0, 0.5)),
-            (&PROCESSOR, slow(12.0, 0.8)),
+            (&SNAPSHOT_TXNS, series(|index| 10_000.0 + 15_000.0 * index.saturating_sub(25) as f64)),
+            (&SESSIONS, linear(80.0, 5.0)),
+            (&WATCHES, linear(2000.0, 300.0)),
+            (&WRITE_MEDIAN, linear(4.0, 1.0)),
+            (&WRITE_LATE, linear(15.0, 15.0)),
+            (&READ_MEDIAN, linear(1.0, 0.5)),
+            (&PROCESSOR, linear(12.0, 0.8)),
         ] {
             let verdict = evaluate(figure, &samples);
             assert!(verdict.grew(), "{}: {verdict}", figure.name);
@@ -115,19 +115,19 @@ mod tests {
     fn noise_and_a_warm_up_pass() {
         for seed in 0..500 {
             let mut rng = Rng::new(seed);
-            let mut noise = |most: usize| rng.below(most) as f64;
+            let mut noise = |bound: usize| rng.below(bound) as f64;
             for (figure, samples) in [
                 // It grows for a quarter of the run, then it goes up and down.
-                (&MEMORY, run(|at| 150.0 + 7.0 * at.min(14) as f64 + noise(12))),
-                (&FILES, run(|_| 40.0 + noise(16))),
-                (&THREADS, run(|_| 6.0 + noise(2))),
+                (&MEMORY, series(|index| 150.0 + 7.0 * index.min(14) as f64 + noise(12))),
+                (&FILES, series(|_| 40.0 + noise(16))),
+                (&THREADS, series(|_| 6.0 + noise(2))),
                 // A snapshot comes with every third sample, and then the oldest one goes.
-                (&DISK, run(|at| 300.0 + 15.0 * (at % 3) as f64 + noise(64))),
-                (&SNAPSHOT_TXNS, run(|_| noise(20_000))),
-                (&SESSIONS, run(|_| 80.0 + noise(30))),
-                (&WATCHES, run(|_| noise(400))),
-                (&WRITE_MEDIAN, run(|_| 3.0 + noise(5))),
-                (&PROCESSOR, run(|_| 12.0 + noise(6))),
+                (&DISK, series(|index| 300.0 + 15.0 * (index % 3) as f64 + noise(64))),
+                (&SNAPSHOT_TXNS, series(|_| noise(20_000))),
+                (&SESSIONS, series(|_| 80.0 + noise(30))),
+                (&WATCHES, series(|_| noise(400))),
+                (&WRITE_MEDIAN, series(|_| 3.0 + noise(5))),
+                (&PROCESSOR, series(|_| 12.0 + noise(6))),
             ] {
                 let verdict = evaluate(figure, &samples);
                 assert!(!verdict.grew(), "{}, seed {seed}: {verdict}", figure.name);
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn a_busy_neighbour_passes() {
         for figure in [&WRITE_MEDIAN, &WRITE_LATE, &READ_MEDIAN] {
-            let verdict = evaluate(figure, &run(|at| if at > 51 { 500.0 } else { 4.0 }));
+            let verdict = evaluate(figure, &series(|index| if index > 51 { 500.0 } else { 4.0 }));
             assert!(!verdict.grew(), "{}: {verdict}", figure.name);
         }
     }

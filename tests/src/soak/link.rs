@@ -11,7 +11,7 @@ use crate::fixture::Conn;
 use crate::raw::{self, Raw, new_session};
 
 /// How long a connection, a write into the socket, and the answers to a batch may take.
-const LIMIT: Duration = Duration::from_secs(10);
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a batch has no answers.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ struct Asked {
     xid: i32,
     op: Op,
     /// Whether the znode may be missing.
-    missing: bool,
+    may_be_missing: bool,
 }
 
 /// A session on a connection.
@@ -37,7 +37,7 @@ pub struct Link {
     conn: Conn,
     next_xid: i32,
     batch: Vec<u8>,
-    asked: VecDeque<Asked>,
+    pending: VecDeque<Asked>,
     /// The newest zxid of an answer.
     pub zxid: i64,
 }
@@ -46,28 +46,30 @@ impl Link {
     /// Connects with a new session, or with one that is there already.
     pub fn open(
         address: SocketAddr,
-        old: Option<&ConnectResponse>,
+        previous: Option<&ConnectResponse>,
         timeout_ms: i32,
     ) -> Result<Link, Trouble> {
-        let stream = TcpStream::connect_timeout(&address, LIMIT).map_err(|_| Trouble::Gone)?;
-        stream.set_write_timeout(Some(LIMIT)).expect("a socket takes its options");
+        let stream = TcpStream::connect_timeout(&address, IO_TIMEOUT).map_err(|_| Trouble::Gone)?;
+        stream.set_write_timeout(Some(IO_TIMEOUT)).expect("a socket takes its options");
         let mut raw = Raw::over(stream);
+
         let mut request = new_session(timeout_ms);
-        if let Some(old) = old {
-            let password = Some(&old.password[..]);
-            request = ConnectRequest { session_id: old.session_id, password, ..request };
+        if let Some(previous) = previous {
+            let password = Some(&previous.password[..]);
+            request = ConnectRequest { session_id: previous.session_id, password, ..request };
         }
         let mut body = Vec::new();
         request.encode(&mut body);
         raw.send_frame(&body);
-        let frame = raw.frame_within(LIMIT).ok().flatten().ok_or(Trouble::Gone)?;
+
+        let frame = raw.frame_within(IO_TIMEOUT).ok().flatten().ok_or(Trouble::Gone)?;
         let session = ConnectResponse::decode(&mut Reader::new(&frame))
             .map_err(|error| Trouble::Wrong(format!("the answer to a handshake: {error:?}")))?;
         if session.session_id == 0 {
             return Err(Trouble::Gone);
         }
         let conn = Conn::over(raw, session);
-        Ok(Link { conn, next_xid: 1, batch: Vec::new(), asked: VecDeque::new(), zxid: 0 })
+        Ok(Link { conn, next_xid: 1, batch: Vec::new(), pending: VecDeque::new(), zxid: 0 })
     }
 
     pub fn session(&self) -> &ConnectResponse {
@@ -84,11 +86,11 @@ impl Link {
         self.add(op, record, true);
     }
 
-    fn add(&mut self, op: Op, record: &[u8], missing: bool) {
+    fn add(&mut self, op: Op, record: &[u8], may_be_missing: bool) {
         let xid = self.next_xid;
         self.next_xid = xid.checked_add(1).unwrap_or(1);
         self.batch.extend_from_slice(&raw::framed(&raw::request(xid, op, record)));
-        self.asked.push_back(Asked { xid, op, missing });
+        self.pending.push_back(Asked { xid, op, may_be_missing });
     }
 
     /// Sends the batch. Whether that worked shows when the answers are awaited.
@@ -99,14 +101,15 @@ impl Link {
 
     /// Waits for the answers to all that was sent; how many there were.
     pub fn answers(&mut self) -> Result<u64, Trouble> {
-        let (deadline, count) = (Instant::now() + LIMIT, self.asked.len() as u64);
-        while let Some(Asked { xid, op, missing }) = self.asked.pop_front() {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let reply = self.conn.answer_within(left).ok().flatten().ok_or(Trouble::Gone)?;
+        let deadline = Instant::now() + IO_TIMEOUT;
+        let count = self.pending.len() as u64;
+        while let Some(Asked { xid, op, may_be_missing }) = self.pending.pop_front() {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let reply = self.conn.answer_within(remaining).ok().flatten().ok_or(Trouble::Gone)?;
             let header = reply.header;
             match header.code {
                 Code::OK => {}
-                Code::NO_NODE if missing => {}
+                Code::NO_NODE if may_be_missing => {}
                 Code::SESSION_EXPIRED | Code::SESSION_MOVED => return Err(Trouble::Gone),
                 code => return Err(Trouble::Wrong(format!("{op:?} is answered with {code:?}"))),
             }
@@ -116,6 +119,7 @@ impl Link {
             }
             self.zxid = self.zxid.max(header.zxid.0);
         }
+
         // Watch events have done their part by being sent.
         self.conn.kept();
         Ok(count)

@@ -27,22 +27,22 @@ const PERSISTENT_RECURSIVE: i32 = 1;
 pub const CLIENTS: usize = 24;
 
 /// Steps of a client in a batch; a step is one request or two.
-const STEPS: usize = 20;
+const BATCH_STEPS: usize = 20;
 
 /// Batches before a connection ends.
 const BATCHES_MAX: usize = 60;
 
 /// Znodes of each kind that a client has.
-const OWN_MAX: usize = 8;
+const CLIENT_ZNODES_MAX: usize = 8;
 
 /// What sessions ask for. Those that were left alone are over within the warm-up of a short run.
 const TIMEOUT_MS: i32 = 6000;
 
 /// Time between two sessions that are left alone, so that their number does not follow the speed.
-const ALONE_EVERY: Duration = Duration::from_millis(200);
+const ABANDON_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long a client waits before it connects again after a failure.
-const RETRY: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The state that the load shares with the sampling thread.
 #[derive(Debug, Default)]
@@ -66,8 +66,8 @@ impl Shared {
     }
 
     /// Counts what happened to a connection, which is over.
-    pub fn report(&self, trouble: Trouble) {
-        match trouble {
+    pub fn report(&self, error: Trouble) {
+        match error {
             Trouble::Gone => {
                 self.lost.fetch_add(1, Ordering::Relaxed);
             }
@@ -79,33 +79,34 @@ impl Shared {
 }
 
 /// Runs the clients until `stop` is set. A server that does not answer costs each client its time limit.
-pub fn run(shared: &Shared, places: &[SocketAddr], znodes: usize, mut rng: Rng) {
+pub fn run(shared: &Shared, addresses: &[SocketAddr], znodes: usize, mut rng: Rng) {
     let mut clients: Vec<Client> = (0..CLIENTS).map(Client::new).collect();
-    let mut alone_at = Instant::now();
+    let mut next_abandon = Instant::now();
     while !shared.stopped() {
         for client in &mut clients {
             // Each client may wait for its whole time limit when a server hangs.
             if shared.stopped() {
                 return;
             }
-            if let Err(trouble) = client.send(places, znodes, &mut rng) {
-                client.lose(shared, trouble);
+            if let Err(error) = client.send(addresses, znodes, &mut rng) {
+                client.on_error(shared, error);
             }
         }
+
         for client in &mut clients {
             if shared.stopped() {
                 return;
             }
-            if let Err(trouble) = client.receive(shared) {
-                client.lose(shared, trouble);
+            if let Err(error) = client.receive(shared) {
+                client.on_error(shared, error);
             }
-            if client.batches == 0 && client.link.is_some() {
-                let alone = Instant::now() > alone_at;
-                if alone {
-                    alone_at = Instant::now() + ALONE_EVERY;
+            if client.batches_left == 0 && client.link.is_some() {
+                let abandons = Instant::now() > next_abandon;
+                if abandons {
+                    next_abandon = Instant::now() + ABANDON_INTERVAL;
                 }
-                if let Err(trouble) = client.leave(alone, rng.one_in(2)) {
-                    client.lose(shared, trouble);
+                if let Err(error) = client.disconnect(abandons, rng.one_in(2)) {
+                    client.on_error(shared, error);
                 }
             }
         }
@@ -113,14 +114,14 @@ pub fn run(shared: &Shared, places: &[SocketAddr], znodes: usize, mut rng: Rng) 
 }
 
 struct Client {
-    folder: String,
+    parent_path: String,
     link: Option<Link>,
     /// A session that goes on with the next connection.
-    kept: Option<ConnectResponse>,
+    saved_session: Option<ConnectResponse>,
     /// Batches until the connection ends.
-    batches: usize,
+    batches_left: usize,
     retry_at: Instant,
-    made: u64,
+    created_count: u64,
     znodes: VecDeque<String>,
     ephemerals: VecDeque<String>,
 }
@@ -128,12 +129,12 @@ struct Client {
 impl Client {
     fn new(number: usize) -> Client {
         Client {
-            folder: own(number),
+            parent_path: own(number),
             link: None,
-            kept: None,
-            batches: 0,
+            saved_session: None,
+            batches_left: 0,
             retry_at: Instant::now(),
-            made: 0,
+            created_count: 0,
             znodes: VecDeque::new(),
             ephemerals: VecDeque::new(),
         }
@@ -141,27 +142,36 @@ impl Client {
 
     /// The connection is over, and perhaps the session. Znodes that were asked for may be there or
     /// not; they are deleted in their turn.
-    fn lose(&mut self, shared: &Shared, trouble: Trouble) {
-        shared.report(trouble);
-        (self.link, self.kept, self.batches) = (None, None, 0);
+    fn on_error(&mut self, shared: &Shared, error: Trouble) {
+        shared.report(error);
+        self.link = None;
+        self.saved_session = None;
+        self.batches_left = 0;
         self.ephemerals.clear();
-        self.retry_at = Instant::now() + RETRY;
+        self.retry_at = Instant::now() + RETRY_DELAY;
     }
 
     /// Connects when that is needed, and sends a batch.
-    fn send(&mut self, places: &[SocketAddr], znodes: usize, rng: &mut Rng) -> Result<(), Trouble> {
+    fn send(
+        &mut self,
+        addresses: &[SocketAddr],
+        znodes: usize,
+        rng: &mut Rng,
+    ) -> Result<(), Trouble> {
         if self.link.is_none() {
             if Instant::now() < self.retry_at {
                 return Ok(());
             }
-            let kept = self.kept.take();
-            let mut link = Link::open(*rng.pick(places), kept.as_ref(), TIMEOUT_MS)?;
+            let saved_session = self.saved_session.take();
+            let mut link = Link::open(*rng.pick(addresses), saved_session.as_ref(), TIMEOUT_MS)?;
             // All that happens below the folder, as long as this connection lasts.
-            link.ask(Op::ADD_WATCH, &record::path_int(&self.folder, PERSISTENT_RECURSIVE));
-            (self.link, self.batches) = (Some(link), 1 + rng.below(BATCHES_MAX));
+            link.ask(Op::ADD_WATCH, &record::path_int(&self.parent_path, PERSISTENT_RECURSIVE));
+            self.link = Some(link);
+            self.batches_left = 1 + rng.below(BATCHES_MAX);
         }
+
         let mut link = self.link.take().expect("it was opened above");
-        for _ in 0..STEPS {
+        for _ in 0..BATCH_STEPS {
             self.step(&mut link, znodes, rng);
         }
         link.send();
@@ -171,7 +181,8 @@ impl Client {
 
     /// One request, or two: a client with enough znodes deletes its oldest one.
     fn step(&mut self, link: &mut Link, znodes: usize, rng: &mut Rng) {
-        let (hot, base) = (hot(rng.below(HOT)), base(rng.below(znodes)));
+        let hot = hot(rng.below(HOT));
+        let base = base(rng.below(znodes));
         match rng.below(20) {
             0..=4 => link.ask(Op::SET_DATA, &record::set_data(&base, Some(data(rng)), -1)),
             5..=6 => link.ask(Op::SET_DATA, &record::set_data(&hot, Some(data(rng)), -1)),
@@ -196,10 +207,10 @@ impl Client {
                 link.ask(Op::MULTI, &record::multi(&parts));
             }
             13..=15 => link.ask(Op::GET_DATA, &record::path_watch(&hot, true)),
-            16 => link.ask(Op::GET_CHILDREN2, &record::path_watch(&self.folder, true)),
+            16 => link.ask(Op::GET_CHILDREN2, &record::path_watch(&self.parent_path, true)),
             17 => {
                 // A watch on a znode that is created soon.
-                let path = format!("{}/n{:010}", self.folder, self.made + 1);
+                let path = format!("{}/n{:010}", self.parent_path, self.created_count + 1);
                 link.ask_perhaps(Op::EXISTS, &record::path_watch(&path, true));
             }
             _ => link.ask(Op::GET_DATA, &record::path_watch(&base, false)),
@@ -207,8 +218,8 @@ impl Client {
     }
 
     fn next_name(&mut self, kind: char) -> String {
-        self.made += 1;
-        format!("{}/{kind}{:010}", self.folder, self.made)
+        self.created_count += 1;
+        format!("{}/{kind}{:010}", self.parent_path, self.created_count)
     }
 
     fn receive(&mut self, shared: &Shared) -> Result<(), Trouble> {
@@ -216,19 +227,19 @@ impl Client {
         let answers = link.answers()?;
         shared.answers.fetch_add(answers, Ordering::Relaxed);
         shared.zxid.fetch_max(link.zxid, Ordering::Relaxed);
-        self.batches -= 1;
+        self.batches_left -= 1;
         Ok(())
     }
 
     /// Ends the connection: leaves the session alone, moves it, or closes it.
-    fn leave(&mut self, alone: bool, moves: bool) -> Result<(), Trouble> {
+    fn disconnect(&mut self, abandons: bool, moves: bool) -> Result<(), Trouble> {
         let mut link = self.link.take().expect("who leaves is there");
-        if moves && !alone {
-            self.kept = Some(link.session().clone());
+        if moves && !abandons {
+            self.saved_session = Some(link.session().clone());
             return Ok(());
         }
         self.ephemerals.clear();
-        if !alone {
+        if !abandons {
             link.ask(Op::CLOSE_SESSION, &[]);
             link.send();
             link.answers()?;
@@ -239,7 +250,7 @@ impl Client {
 
 /// Deletes the oldest znode when there are enough. After a lost connection it may be missing.
 fn delete_oldest(link: &mut Link, own: &mut VecDeque<String>) {
-    if own.len() > OWN_MAX {
+    if own.len() > CLIENT_ZNODES_MAX {
         let path = own.pop_front().expect("there are enough");
         link.ask_perhaps(Op::DELETE, &record::path_int(&path, -1));
     }

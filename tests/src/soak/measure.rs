@@ -16,7 +16,7 @@ const MIB: f64 = 1_048_576.0;
 const DISK_MIB_MAX: f64 = 10_240.0;
 
 /// How often `mntr` is asked before its answer counts as missing.
-const ATTEMPTS: usize = 5;
+const MNTR_ATTEMPTS: usize = 5;
 
 /// Resident memory. The allocator keeps a few pages of each size, and what it keeps wanders with the
 /// sizes of the data: a fiftieth, and 8 MiB for the buffers of clients and of a snapshot.
@@ -67,34 +67,37 @@ pub struct Sample {
 pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
     let process = Path::new("/proc").join(server.pid().to_string());
     let status = fs::read_to_string(process.join("status")).map_err(|error| error.to_string())?;
-    let of_status = |label: &str| {
+    let status_field = |label: &str| {
         let value = four_letter::field(&status, label).and_then(|text| text.split(' ').next());
-        number(value).ok_or_else(|| format!("/proc shows no {label}: the process has ended"))
+        parse_number(value).ok_or_else(|| format!("/proc shows no {label}: the process has ended"))
     };
     let files = fs::read_dir(process.join("fd")).map_err(|error| error.to_string())?.count();
+
     let data = server.home().join("data");
-    let disk_mib = bytes_below(&data) as f64 / MIB;
+    let disk_mib = disk_usage_bytes(&data) as f64 / MIB;
     if disk_mib > DISK_MIB_MAX {
         return Err(format!("its data folder has grown to {disk_mib:.0} MiB"));
     }
     let (age_s, snapshot) = newest_snapshot(&data.join("zk-agent"));
-    let text = (0..ATTEMPTS).find_map(|_| {
+
+    let text = (0..MNTR_ATTEMPTS).find_map(|_| {
         four_letter::ask_within(server.address(), "mntr", std::time::Duration::from_secs(2))
     });
     let text = text.ok_or("mntr is not answered")?;
-    let of_mntr = |label: &str| {
-        number(four_letter::field(&text, label)).ok_or(format!("mntr holds no {label}"))
+    let mntr_field = |label: &str| {
+        parse_number(four_letter::field(&text, label)).ok_or(format!("mntr holds no {label}"))
     };
+
     let readings = vec![
-        (&MEMORY, of_status("VmRSS")? * 1024.0 / MIB),
+        (&MEMORY, status_field("VmRSS")? * 1024.0 / MIB),
         (&FILES, files as f64),
-        (&THREADS, of_status("Threads")?),
+        (&THREADS, status_field("Threads")?),
         (&DISK, disk_mib),
         (&SNAPSHOT_AGE, age_s),
         (&SNAPSHOT_TXNS, txns_between(snapshot, zxid) as f64),
-        (&ZNODES, of_mntr("zk_znode_count")?),
-        (&SESSIONS, of_mntr("zk_global_sessions")?),
-        (&WATCHES, of_mntr("zk_watch_count")?),
+        (&ZNODES, mntr_field("zk_znode_count")?),
+        (&SESSIONS, mntr_field("zk_global_sessions")?),
+        (&WATCHES, mntr_field("zk_watch_count")?),
     ];
     Ok(Sample { readings, snapshot })
 }
@@ -105,20 +108,20 @@ pub fn processor_s(server: &Server) -> f64 {
     // The program's name is in brackets and may contain spaces. After it, utime and stime are
     // the 12th and 13th field.
     let fields = stat.rsplit_once(") ").map_or("", |(_, fields)| fields);
-    let ticks = fields.split(' ').skip(11).take(2).filter_map(|text| number(Some(text)));
+    let ticks = fields.split(' ').skip(11).take(2).filter_map(|text| parse_number(Some(text)));
     ticks.sum::<f64>() / TICKS_PER_S
 }
 
-fn number(text: Option<&str>) -> Option<f64> {
+fn parse_number(text: Option<&str>) -> Option<f64> {
     text?.parse().ok()
 }
 
 /// The disk space of all files below a folder. A file that is deleted meanwhile counts as 0.
-fn bytes_below(folder: &Path) -> u64 {
+fn disk_usage_bytes(directory: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
-    let Ok(entries) = fs::read_dir(folder) else { return 0 };
+    let Ok(entries) = fs::read_dir(directory) else { return 0 };
     let size = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => bytes_below(&entry.path()),
+        Ok(metadata) if metadata.is_dir() => disk_usage_bytes(&entry.path()),
         Ok(metadata) => metadata.blocks() * 512,
         Err(_) => 0,
     };
@@ -126,27 +129,24 @@ fn bytes_below(folder: &Path) -> u64 {
 }
 
 /// How many seconds ago the newest snapshot was complete, and its zxid; zeros when there is none.
-fn newest_snapshot(folder: &Path) -> (f64, i64) {
-    let Ok(entries) = fs::read_dir(folder) else { return (0.0, 0) };
+fn newest_snapshot(directory: &Path) -> (f64, i64) {
+    let Ok(entries) = fs::read_dir(directory) else { return (0.0, 0) };
     let snapshot = |entry: fs::DirEntry| {
         let name = entry.file_name().into_string().ok()?;
         let zxid = i64::from_str_radix(name.strip_prefix("snapshot-")?, 16).ok()?;
         Some((zxid, entry.metadata().ok()?.modified().ok()?))
     };
-    let newest = entries.flatten().filter_map(snapshot).max();
-    newest.map_or((0.0, 0), |(zxid, at)| {
-        let age = SystemTime::now().duration_since(at).unwrap_or_default();
-        (age.as_secs_f64(), zxid)
-    })
+    let Some((zxid, modified)) = entries.flatten().filter_map(snapshot).max() else {
+        return (0.0, 0);
+    };
+    let age = SystemTime::now().duration_since(modified).unwrap_or_default();
+    (age.as_secs_f64(), zxid)
 }
 
 /// Txns from one zxid to another; those of the last epoch only, when it is another one.
 fn txns_between(from: i64, to: i64) -> i64 {
     let counter = |zxid: i64| zxid & 0xffff_ffff;
-    match from >> 32 == to >> 32 {
-        true => (to - from).max(0),
-        false => counter(to),
-    }
+    if from >> 32 == to >> 32 { (to - from).max(0) } else { counter(to) }
 }
 
 #[cfg(test)]

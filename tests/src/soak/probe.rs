@@ -37,9 +37,12 @@ impl Latencies {
     /// an interval that was lost: its length.
     pub fn take(&self, interval: Duration) -> Vec<Reading> {
         let taken = std::mem::take(&mut *self.0.lock().expect("nobody panics with it"));
-        let [writes, reads] = taken.map(|list| match list.is_empty() {
-            true => vec![interval.as_secs_f64() * 1000.0],
-            false => list,
+        let [writes, reads] = taken.map(|latencies_ms| {
+            if latencies_ms.is_empty() {
+                vec![interval.as_secs_f64() * 1000.0]
+            } else {
+                latencies_ms
+            }
         });
         vec![
             (&WRITE_MEDIAN, part_below(&writes, 0.5)),
@@ -51,11 +54,11 @@ impl Latencies {
 }
 
 /// Measures until the load ends.
-pub fn run(shared: &Shared, place: SocketAddr, latencies: &Latencies) {
+pub fn run(shared: &Shared, address: SocketAddr, latencies: &Latencies) {
     let mut link = None;
     while !shared.stopped() {
-        if let Err(trouble) = measure(&mut link, place, latencies) {
-            shared.report(trouble);
+        if let Err(error) = measure(&mut link, address, latencies) {
+            shared.report(error);
             link = None;
         }
         std::thread::sleep(PAUSE);
@@ -64,24 +67,25 @@ pub fn run(shared: &Shared, place: SocketAddr, latencies: &Latencies) {
 
 fn measure(
     link: &mut Option<Link>,
-    place: SocketAddr,
+    address: SocketAddr,
     latencies: &Latencies,
 ) -> Result<(), Trouble> {
     if link.is_none() {
-        *link = Some(Link::open(place, None, 30_000)?);
+        *link = Some(Link::open(address, None, 30_000)?);
     }
     let link = link.as_mut().expect("it was opened above");
+
     let requests = [
         (Op::SET_DATA, record::set_data(PROBE, Some(&[7; 100]), -1)),
         (Op::GET_DATA, record::path_watch(PROBE, false)),
     ];
-    for (at, (op, record)) in requests.iter().enumerate() {
-        let begun = Instant::now();
+    for (index, (op, record)) in requests.iter().enumerate() {
+        let started = Instant::now();
         link.ask(*op, record);
         link.send();
         link.answers()?;
-        let took_ms = begun.elapsed().as_secs_f64() * 1000.0;
-        latencies.0.lock().expect("nobody panics with it")[at].push(took_ms);
+        let took_ms = started.elapsed().as_secs_f64() * 1000.0;
+        latencies.0.lock().expect("nobody panics with it")[index].push(took_ms);
     }
     Ok(())
 }

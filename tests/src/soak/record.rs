@@ -10,7 +10,7 @@ pub type Reading = (&'static Figure, f64);
 /// One figure of one server, or of the clients, over the run.
 #[derive(Debug)]
 struct Series {
-    whose: String,
+    source: String,
     figure: &'static Figure,
     values: Vec<f64>,
 }
@@ -21,16 +21,17 @@ pub struct Record(Vec<Series>);
 
 impl Record {
     /// Adds a sample of a server, or of the clients.
-    pub fn add(&mut self, whose: &str, readings: &[Reading]) {
+    pub fn add(&mut self, source: &str, readings: &[Reading]) {
         for (figure, value) in readings {
-            let is_it = |series: &&mut Series| {
-                series.whose == whose && std::ptr::eq(series.figure, *figure)
+            let matches = |series: &&mut Series| {
+                series.source == source && std::ptr::eq(series.figure, *figure)
             };
-            match self.0.iter_mut().find(is_it) {
+            match self.0.iter_mut().find(matches) {
                 Some(series) => series.values.push(*value),
                 None => {
-                    let (whose, values) = (whose.to_owned(), vec![*value]);
-                    self.0.push(Series { whose, figure, values });
+                    let source = source.to_owned();
+                    let values = vec![*value];
+                    self.0.push(Series { source, figure, values });
                 }
             }
         }
@@ -39,9 +40,9 @@ impl Record {
     /// The newest values in one line; those of several servers are grouped.
     pub fn newest(&self) -> String {
         let mut line = String::new();
-        for (at, series) in self.0.iter().enumerate() {
+        for (index, series) in self.0.iter().enumerate() {
             let same = |other: &&Series| std::ptr::eq(other.figure, series.figure);
-            if self.0[..at].iter().any(|other| same(&other)) {
+            if self.0[..index].iter().any(|other| same(&other)) {
                 continue;
             }
             let digits = if matches!(series.figure.unit, "" | "MiB") { 0 } else { 1 };
@@ -50,7 +51,8 @@ impl Record {
             };
             let values: Vec<String> = self.0.iter().filter(same).map(newest).collect();
             let separator = if line.is_empty() { "" } else { ", " };
-            let (name, unit) = (series.figure.name, series.figure.unit);
+            let name = series.figure.name;
+            let unit = series.figure.unit;
             let space = if unit.is_empty() { "" } else { " " };
             let _ = write!(line, "{separator}{name} {}{space}{unit}", values.join("/"));
         }
@@ -63,14 +65,15 @@ impl Record {
     /// When there are too few samples to decide by.
     pub fn evaluate(&self) -> Result<Vec<String>, String> {
         let mut grown = Vec::new();
-        for Series { whose, figure, values } in &self.0 {
+        for Series { source, figure, values } in &self.0 {
             if values.len() < SAMPLES_MIN {
                 return Err(format!("{} samples are too few to decide by", values.len()));
             }
             let verdict = evaluate(figure, values);
-            let (name, unit) = (figure.name, figure.unit);
+            let name = figure.name;
+            let unit = figure.unit;
             let space = if unit.is_empty() { "" } else { " " };
-            let text = format!("{whose}: {name}: {verdict}{space}{unit}");
+            let text = format!("{source}: {name}: {verdict}{space}{unit}");
             println!("soak: {text}");
             if verdict.grew() {
                 grown.push(text);
@@ -91,9 +94,9 @@ mod tests {
     fn the_server_that_grew_is_named() {
         static PIPES: Figure = LEAKY;
         let mut record = Record::default();
-        for at in 0..SAMPLES_MIN {
+        for index in 0..SAMPLES_MIN {
             record.add("server 1", &[(&PIPES, 5.0)]);
-            record.add("server 2", &[(&PIPES, 5.0 + at as f64)]);
+            record.add("server 2", &[(&PIPES, 5.0 + index as f64)]);
         }
         assert_eq!(record.newest(), "pipes 5/20");
         let grown = record.evaluate().expect("enough samples");

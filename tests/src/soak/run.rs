@@ -22,7 +22,7 @@ use crate::server::{Kind, Server};
 pub const SECONDS_MIN: u64 = 20;
 
 /// What making the znodes, the last answers and the removal of the files may take beside the run.
-const BESIDE: Duration = Duration::from_secs(480);
+const OVERHEAD_MAX: Duration = Duration::from_secs(480);
 
 /// What is run.
 #[derive(Clone, Debug)]
@@ -51,30 +51,36 @@ pub fn run(options: &Options) -> Result<(), String> {
     let members = vec![(Kind::Ours, "participant"); options.servers];
     // The default history would still grow at the end of a short run.
     let mut ensemble = Ensemble::start(&members, &[&snapshots, "agent.historyMaxMb=64"]);
-    ensemble.wait_until("all servers serve", |all| {
-        (0..options.servers).all(|at| all.mode(at).is_some())
+    ensemble.wait_until("all servers serve", |ensemble| {
+        (0..options.servers).all(|index| ensemble.mode(index).is_some())
     });
-    set_deadline(&ensemble, Duration::from_secs(options.seconds) + BESIDE);
-    let places: Vec<SocketAddr> = ensemble.servers.iter().map(Server::address).collect();
+    set_deadline(&ensemble, Duration::from_secs(options.seconds) + OVERHEAD_MAX);
+
+    let addresses: Vec<SocketAddr> = ensemble.servers.iter().map(Server::address).collect();
     let mut rng = Rng::new(options.seed);
-    tree::fill(places[0], options.znodes, CLIENTS, &mut rng)?;
+    tree::fill(addresses[0], options.znodes, CLIENTS, &mut rng)?;
 
     let shared = Arc::new(Shared::default());
     let latencies = Arc::new(Latencies::default());
-    let (of_load, of_probe) = (Arc::clone(&shared), Arc::clone(&shared));
-    let (first, measured, znodes) = (places[0], Arc::clone(&latencies), options.znodes);
+    let load_state = Arc::clone(&shared);
+    let probe_state = Arc::clone(&shared);
+    let probe_address = addresses[0];
+    let probe_latencies = Arc::clone(&latencies);
+    let znodes = options.znodes;
     let threads = [
-        std::thread::spawn(move || load::run(&of_load, &places, znodes, rng)),
-        std::thread::spawn(move || probe::run(&of_probe, first, &measured)),
+        std::thread::spawn(move || load::run(&load_state, &addresses, znodes, rng)),
+        std::thread::spawn(move || probe::run(&probe_state, probe_address, &probe_latencies)),
     ];
-    let mut watch = Watch::new(&mut ensemble, &shared, &latencies);
-    let watched = watch.run(options.seconds);
+
+    let mut sampler = Watch::new(&mut ensemble, &shared, &latencies);
+    let sampled = sampler.run(options.seconds);
     shared.stop.store(true, Ordering::Relaxed);
     for thread in threads {
         thread.join().map_err(|_| "a client was given an answer that it cannot read")?;
     }
-    watched?;
-    let grown = watch.evaluate()?;
+
+    sampled?;
+    let grown = sampler.evaluate()?;
     println!("soak: {} connections lost", shared.lost.load(Ordering::Relaxed));
     if grown.is_empty() { Ok(()) } else { Err(format!("grown:\n  {}", grown.join("\n  "))) }
 }

@@ -40,13 +40,13 @@ pub fn data(rng: &mut Rng) -> &'static [u8] {
 }
 
 /// One of the many znodes.
-pub fn base(at: usize) -> String {
-    format!("/soak/base/{:04}/{:03}", at / CHILDREN, at % CHILDREN)
+pub fn base(index: usize) -> String {
+    format!("/soak/base/{:04}/{:03}", index / CHILDREN, index % CHILDREN)
 }
 
 /// One of the few znodes that all clients write and watch.
-pub fn hot(at: usize) -> String {
-    format!("/soak/hot/{at:03}")
+pub fn hot(index: usize) -> String {
+    format!("/soak/hot/{index:03}")
 }
 
 /// Below this a client creates and deletes.
@@ -68,20 +68,21 @@ pub fn fill(
     for path in ["/soak", "/soak/base", "/soak/hot", "/soak/own", PROBE] {
         filler.ask(Op::CREATE, &record::create(path, b"", 0))?;
     }
-    for at in 0..HOT {
-        filler.ask(Op::CREATE, &record::create(&hot(at), data(rng), 0))?;
+    for index in 0..HOT {
+        filler.ask(Op::CREATE, &record::create(&hot(index), data(rng), 0))?;
     }
     for client in 0..clients {
         filler.ask(Op::CREATE, &record::create(&own(client), b"", 0))?;
     }
-    for at in 0..znodes {
-        let path = base(at);
-        if at % CHILDREN == 0 {
+    for index in 0..znodes {
+        let path = base(index);
+        if index % CHILDREN == 0 {
             let (parent, _) = path.rsplit_once('/').expect("a path has a parent");
             filler.ask(Op::CREATE, &record::create(parent, b"", 0))?;
         }
         filler.ask(Op::CREATE, &record::create(&path, data(rng), 0))?;
     }
+
     let large = vec![7; LARGE_BYTES];
     for _ in 0..LOG_BYTES / LARGE_BYTES {
         filler.ask(Op::SET_DATA, &record::set_data(PROBE, Some(&large), -1))?;
@@ -94,7 +95,7 @@ pub fn fill(
 /// One client that writes as fast as it can, and prints how far it is.
 struct Filler {
     link: Link,
-    begun: Instant,
+    started: Instant,
     printed: Instant,
     waiting: usize,
     bytes: usize,
@@ -103,35 +104,38 @@ struct Filler {
 
 impl Filler {
     fn new(address: SocketAddr) -> Result<Filler, String> {
-        let link = Link::open(address, None, 30_000).map_err(text)?;
+        let link = Link::open(address, None, 30_000).map_err(describe_error)?;
         let now = Instant::now();
-        Ok(Filler { link, begun: now, printed: now, waiting: 0, bytes: 0, done: 0 })
+        Ok(Filler { link, started: now, printed: now, waiting: 0, bytes: 0, done: 0 })
     }
 
     fn ask(&mut self, op: Op, record: &[u8]) -> Result<(), String> {
         self.link.ask(op, record);
-        (self.waiting, self.bytes) = (self.waiting + 1, self.bytes + record.len());
+        self.waiting += 1;
+        self.bytes += record.len();
         // Few bytes at once: the answers are not read while these are sent.
         if self.waiting < BATCH && self.bytes < BATCH * DATA_MAX { Ok(()) } else { self.flush() }
     }
 
     fn flush(&mut self) -> Result<(), String> {
         self.link.send();
-        self.done += self.link.answers().map_err(text)?;
-        (self.waiting, self.bytes) = (0, 0);
+        self.done += self.link.answers().map_err(describe_error)?;
+        self.waiting = 0;
+        self.bytes = 0;
+
         if self.printed.elapsed() >= Duration::from_secs(1) {
             self.printed = Instant::now();
-            println!("soak: {:4.0} s, {} writes", self.begun.elapsed().as_secs_f64(), self.done);
+            println!("soak: {:4.0} s, {} writes", self.started.elapsed().as_secs_f64(), self.done);
         }
-        match self.begun.elapsed() < LIMIT {
-            true => Ok(()),
-            false => Err(format!("only {} writes in {LIMIT:?} before the run", self.done)),
+        if self.started.elapsed() >= LIMIT {
+            return Err(format!("setup timed out after {LIMIT:?} and {} writes", self.done));
         }
+        Ok(())
     }
 }
 
-fn text(trouble: Trouble) -> String {
-    match trouble {
+fn describe_error(error: Trouble) -> String {
+    match error {
         Trouble::Gone => "the connection ended while the znodes were made".to_owned(),
         Trouble::Wrong(text) => text,
     }

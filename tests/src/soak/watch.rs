@@ -12,7 +12,7 @@ use crate::ensemble::Ensemble;
 use crate::server::Server;
 
 /// Lines that a run prints.
-const LINES: u64 = 60;
+const SAMPLES_TARGET: u64 = 60;
 
 /// The longest time between two lines.
 const INTERVAL_S_MAX: u64 = 30;
@@ -32,7 +32,7 @@ pub struct Watch<'a> {
     /// Each snapshot that was the newest of its server when a sample was taken.
     snapshots: BTreeSet<(usize, i64)>,
     /// The time of the processor that each server had taken at the last sample.
-    worked_s: Vec<f64>,
+    cpu_times_s: Vec<f64>,
     /// Answers at the last sample.
     answers: u64,
     answered_at: Instant,
@@ -45,10 +45,12 @@ impl<'a> Watch<'a> {
         shared: &'a Shared,
         latencies: &'a Latencies,
     ) -> Watch<'a> {
-        let worked_s = ensemble.servers.iter().map(processor_s).collect();
-        let (record, snapshots) = (Record::default(), BTreeSet::new());
-        let (answers, answered_at) = (0, Instant::now());
-        Watch { ensemble, shared, latencies, record, snapshots, worked_s, answers, answered_at }
+        let cpu_times_s = ensemble.servers.iter().map(processor_s).collect();
+        let record = Record::default();
+        let snapshots = BTreeSet::new();
+        let answers = 0;
+        let answered_at = Instant::now();
+        Watch { ensemble, shared, latencies, record, snapshots, cpu_times_s, answers, answered_at }
     }
 
     /// Takes samples until the time is over.
@@ -56,15 +58,17 @@ impl<'a> Watch<'a> {
     /// # Errors
     /// When a server or a client cannot go on, with the reason.
     pub fn run(&mut self, seconds: u64) -> Result<(), String> {
-        let interval = Duration::from_secs((seconds / LINES).clamp(1, INTERVAL_S_MAX));
-        let begun = Instant::now();
-        let (mut next, end) = (begun + interval, begun + Duration::from_secs(seconds));
+        let interval = Duration::from_secs((seconds / SAMPLES_TARGET).clamp(1, INTERVAL_S_MAX));
+        let started = Instant::now();
+        let mut next = started + interval;
+        let end = started + Duration::from_secs(seconds);
         while next <= end {
             std::thread::sleep(next.saturating_duration_since(Instant::now()));
             next += interval;
             let speed = self.sample(interval)? / interval.as_secs();
-            let (at, newest) = (begun.elapsed().as_secs(), self.record.newest());
-            println!("soak: {at:4} s: {newest}, {speed} answers/s");
+            let elapsed_s = started.elapsed().as_secs();
+            let newest = self.record.newest();
+            println!("soak: {elapsed_s:4} s: {newest}, {speed} answers/s");
         }
         Ok(())
     }
@@ -74,33 +78,38 @@ impl<'a> Watch<'a> {
         if let Some(wrong) = self.shared.wrong.lock().expect("no client panics with it").take() {
             return Err(wrong);
         }
+
         let answers = self.shared.answers.load(Ordering::Relaxed);
-        let new = answers - self.answers;
-        if new > 0 {
-            (self.answers, self.answered_at) = (answers, Instant::now());
+        let new_replies = answers - self.answers;
+        if new_replies > 0 {
+            self.answers = answers;
+            self.answered_at = Instant::now();
         } else if self.answered_at.elapsed() > SILENCE_MAX {
             return Err(format!("no client was answered for {SILENCE_MAX:?}"));
         }
+
         let zxid = self.shared.zxid.load(Ordering::Relaxed);
-        for (at, server) in self.ensemble.servers.iter_mut().enumerate() {
-            let whose = format!("server {}", at + 1);
-            let sample = match server.runs() {
-                true => measure(server, zxid),
-                false => Err("the process has ended".to_owned()),
+        for (index, server) in self.ensemble.servers.iter_mut().enumerate() {
+            let source = format!("server {}", index + 1);
+            let sample = if server.runs() {
+                measure(server, zxid)
+            } else {
+                Err("the process has exited".to_owned())
             };
             let sample =
-                sample.map_err(|error| format!("{whose}: {error}\n{}", last_lines(server)))?;
-            self.record.add(&whose, &sample.readings);
-            let worked_s = processor_s(server);
-            let taken_us = (worked_s - self.worked_s[at]) * 1e6;
-            self.worked_s[at] = worked_s;
-            self.record.add(&whose, &[(&PROCESSOR, taken_us / new.max(1) as f64)]);
+                sample.map_err(|error| format!("{source}: {error}\n{}", last_lines(server)))?;
+            self.record.add(&source, &sample.readings);
+
+            let cpu_s = processor_s(server);
+            let taken_us = (cpu_s - self.cpu_times_s[index]) * 1e6;
+            self.cpu_times_s[index] = cpu_s;
+            self.record.add(&source, &[(&PROCESSOR, taken_us / new_replies.max(1) as f64)]);
             if sample.snapshot != 0 {
-                self.snapshots.insert((at, sample.snapshot));
+                self.snapshots.insert((index, sample.snapshot));
             }
         }
         self.record.add("clients", &self.latencies.take(interval));
-        Ok(new)
+        Ok(new_replies)
     }
 
     /// Prints the verdict on each figure; returns those that grew.
@@ -108,10 +117,10 @@ impl<'a> Watch<'a> {
     /// # Errors
     /// When the run was too short to decide by.
     pub fn evaluate(&self) -> Result<Vec<String>, String> {
-        for at in 0..self.ensemble.servers.len() {
-            let count = self.snapshots.iter().filter(|(server, _)| *server == at).count();
+        for index in 0..self.ensemble.servers.len() {
+            let count = self.snapshots.iter().filter(|(server, _)| *server == index).count();
             if count < SNAPSHOTS_MIN {
-                return Err(format!("server {} took {count} snapshots: too few", at + 1));
+                return Err(format!("server {} took {count} snapshots: too few", index + 1));
             }
         }
         self.record.evaluate()
