@@ -1,43 +1,43 @@
-//! Whether a figure has grown from the beginning of a run to its end.
+//! Decides whether a metric has grown between the beginning and the end of a run.
 //!
-//! The first quarter of the run is the warm-up: buffers reach their size, and the first snapshots and
-//! sessions end. The second quarter is the beginning, the last quarter is the end. The median of the
-//! beginning is compared with the lower quartile of the end: another program that needs the processor
-//! or the disk for a while makes figures larger, never smaller, so the calm quarter of the end is
-//! what the server needs by itself. What leaks is higher in each sample of the end.
+//! The first quarter of a run is a warm-up, during which buffers reach their final size and the
+//! first snapshots and sessions complete. The median of the second quarter is compared with the
+//! lower quartile of the last quarter. Other programs that compete for the CPU or the disk can only
+//! increase a metric, so the lower quartile shows what the server itself needs. A leak, in
+//! contrast, increases every late sample.
 
 use std::fmt;
 
-/// Fewer samples than these are too few for quartiles.
+/// The minimum number of samples for meaningful quartiles.
 pub const SAMPLES_MIN: usize = 16;
 
-/// What is measured, and by how much it may differ without having grown.
+/// A measured quantity and the increase that is tolerated during a run.
 #[derive(Debug)]
 pub struct Figure {
-    /// What it is.
     pub name: &'static str,
-    /// Its unit, empty for a number of things.
+    /// The unit, which is empty for a count.
     pub unit: &'static str,
-    /// The part of the beginning's value that may be added to it. What grows evenly from nothing is
-    /// about twice as high at the end as at the beginning, so this must be well below 1.
+    /// The tolerated increase as a fraction of the initial value. This must be well below 1,
+    /// because a metric that grows linearly from zero only about doubles between the compared
+    /// periods.
     pub share: f64,
-    /// What may be added in any case, in its unit.
+    /// An additional tolerated increase, in the metric's unit.
     pub slack: f64,
 }
 
-/// The verdict on a figure.
+/// The comparison of a metric's early and late samples.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Verdict {
-    /// The median of the beginning.
+    /// The median of the run's second quarter.
     pub beginning: f64,
-    /// The lower quartile of the end.
+    /// The lower quartile of the run's last quarter.
     pub end: f64,
-    /// The largest value of the end that is still the same.
+    /// The highest value of `end` that does not count as growth.
     pub most: f64,
 }
 
 impl Verdict {
-    /// Whether it is more than it may be.
+    /// Returns whether the metric increased by more than its tolerance.
     pub fn grew(&self) -> bool {
         self.end > self.most
     }
@@ -50,10 +50,10 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Compares the end with the beginning.
+/// Compares the late samples of a metric with the early ones.
 ///
 /// # Panics
-/// With fewer than [`SAMPLES_MIN`] samples.
+/// Panics if there are fewer than [`SAMPLES_MIN`] samples.
 pub fn evaluate(figure: &Figure, samples: &[f64]) -> Verdict {
     let count = samples.len();
     assert!(count >= SAMPLES_MIN, "{count} samples of {} are too few", figure.name);
@@ -62,7 +62,7 @@ pub fn evaluate(figure: &Figure, samples: &[f64]) -> Verdict {
     Verdict { beginning, end, most: beginning * (1.0 + figure.share) + figure.slack }
 }
 
-/// The value below which this part of the values lies; 0 for an empty list.
+/// Returns the value below which `fraction` of the values lie, or 0 if there are none.
 pub fn part_below(values: &[f64], fraction: f64) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -79,24 +79,24 @@ mod tests {
     };
     use crate::soak::probe::{READ_MEDIAN, WRITE_LATE, WRITE_MEDIAN};
 
-    /// A run of sixty samples.
+    /// Returns the 60 samples of a simulated run.
     fn series(value: impl FnMut(usize) -> f64) -> Vec<f64> {
         (0..60).map(value).collect()
     }
 
-    /// Goal: each figure that grows with time is found, beginning with a small leak.
+    /// Goal: steady growth is detected in every metric, even for a small leak.
     #[test]
     fn what_grows_is_found() {
         let linear = |from: f64, per_sample: f64| series(|index| from + per_sample * index as f64);
         for (figure, samples) in [
-            // One MiB a sample, over 250 MiB of znodes.
+            // One MiB leaks per sample, on top of 250 MiB of znodes.
             (&MEMORY, linear(250.0, 1.0)),
-            // One socket a sample that is never closed.
+            // One socket leaks per sample.
             (&FILES, linear(40.0, 1.0)),
             (&THREADS, linear(6.0, 0.2)),
-            // Snapshots of 15 MiB that are never removed.
+            // Old snapshots of 15 MiB each are never removed.
             (&DISK, linear(300.0, 15.0)),
-            // No snapshot is taken after the beginning.
+            // The server stops taking snapshots.
             (&SNAPSHOT_TXNS, series(|index| 10_000.0 + 15_000.0 * index.saturating_sub(25) as f64)),
             (&SESSIONS, linear(80.0, 5.0)),
             (&WATCHES, linear(2000.0, 300.0)),
@@ -110,18 +110,18 @@ mod tests {
         }
     }
 
-    /// Goal: noise is no growth, nor is what a warm-up brings.
+    /// Goal: neither noise nor the warm-up counts as growth.
     #[test]
     fn noise_and_a_warm_up_pass() {
         for seed in 0..500 {
             let mut rng = Rng::new(seed);
             let mut noise = |bound: usize| rng.below(bound) as f64;
             for (figure, samples) in [
-                // It grows for a quarter of the run, then it goes up and down.
+                // Memory grows during the first quarter of the run and then fluctuates.
                 (&MEMORY, series(|index| 150.0 + 7.0 * index.min(14) as f64 + noise(12))),
                 (&FILES, series(|_| 40.0 + noise(16))),
                 (&THREADS, series(|_| 6.0 + noise(2))),
-                // A snapshot comes with every third sample, and then the oldest one goes.
+                // Every third sample, a new snapshot replaces the oldest one.
                 (&DISK, series(|index| 300.0 + 15.0 * (index % 3) as f64 + noise(64))),
                 (&SNAPSHOT_TXNS, series(|_| noise(20_000))),
                 (&SESSIONS, series(|_| 80.0 + noise(30))),
@@ -135,7 +135,7 @@ mod tests {
         }
     }
 
-    /// Goal: another program that takes the processor for half of the end does not fail a run.
+    /// Goal: a run passes even if another program uses the CPU for half of the last quarter.
     #[test]
     fn a_busy_neighbour_passes() {
         for figure in [&WRITE_MEDIAN, &WRITE_LATE, &READ_MEDIAN] {

@@ -1,4 +1,4 @@
-//! A session on a connection: requests in batches, and a time limit for everything.
+//! A client connection that sends requests in batches and applies a timeout to every operation.
 
 use std::collections::VecDeque;
 use std::net::{SocketAddr, TcpStream};
@@ -10,19 +10,19 @@ use zk_wire::{Code, Op, Reader};
 use crate::fixture::Conn;
 use crate::raw::{self, Raw, new_session};
 
-/// How long a connection, a write into the socket, and the answers to a batch may take.
+/// The timeout for connecting, for writing to the socket, and for receiving a batch's replies.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a batch has no answers.
+/// The reason why a handshake or a batch of requests failed.
 #[derive(Debug)]
 pub enum Trouble {
-    /// The connection or the session has ended, or the answer is late.
+    /// The connection or the session has ended, or a reply timed out.
     Gone,
-    /// The server gave an answer that it must not give.
+    /// The server sent an incorrect reply.
     Wrong(String),
 }
 
-/// A request without its answer.
+/// A request that is waiting for its reply.
 #[derive(Debug)]
 struct Asked {
     xid: i32,
@@ -31,19 +31,19 @@ struct Asked {
     may_be_missing: bool,
 }
 
-/// A session on a connection.
+/// A connection with an established session.
 #[derive(Debug)]
 pub struct Link {
     conn: Conn,
     next_xid: i32,
     batch: Vec<u8>,
     pending: VecDeque<Asked>,
-    /// The newest zxid of an answer.
+    /// The highest zxid that has been received in a reply.
     pub zxid: i64,
 }
 
 impl Link {
-    /// Connects with a new session, or with one that is there already.
+    /// Connects to a server and resumes the `previous` session, or opens a new one.
     pub fn open(
         address: SocketAddr,
         previous: Option<&ConnectResponse>,
@@ -81,7 +81,7 @@ impl Link {
         self.add(op, record, false);
     }
 
-    /// Adds a request to the batch whose znode may be missing.
+    /// Adds a request to the batch, and accepts `NO_NODE` as its reply.
     pub fn ask_perhaps(&mut self, op: Op, record: &[u8]) {
         self.add(op, record, true);
     }
@@ -93,13 +93,13 @@ impl Link {
         self.pending.push_back(Asked { xid, op, may_be_missing });
     }
 
-    /// Sends the batch. Whether that worked shows when the answers are awaited.
+    /// Sends the batch. A failure is only detected while waiting for the replies.
     pub fn send(&mut self) {
         self.conn.raw.send(&self.batch);
         self.batch.clear();
     }
 
-    /// Waits for the answers to all that was sent; how many there were.
+    /// Waits for all outstanding replies and returns their number.
     pub fn answers(&mut self) -> Result<u64, Trouble> {
         let deadline = Instant::now() + IO_TIMEOUT;
         let count = self.pending.len() as u64;
@@ -120,7 +120,7 @@ impl Link {
             self.zxid = self.zxid.max(header.zxid.0);
         }
 
-        // Watch events have done their part by being sent.
+        // Discard the watch events, which only exist to put load on the server.
         self.conn.kept();
         Ok(count)
     }

@@ -1,9 +1,10 @@
-//! Clients that work without pause, come and go, and clean up. One thread drives them all: each sends
-//! a batch, then the answers of all are read.
+//! Generates continuous load with clients that repeatedly connect, write and clean up.
 //!
-//! A client's znodes and watches have a bound, and each znode that is created is deleted. After some
-//! batches the connection ends in one of three ways: the session is closed, it goes on at a newly
-//! drawn server, or it is left alone until it expires.
+//! One thread drives all clients. It sends a batch for each of them and then reads all replies.
+//!
+//! Each client has a bounded number of znodes and watches, and deletes the znodes that it creates.
+//! After a random number of batches, it closes its session, moves the session to a random server,
+//! or abandons the session to let it expire.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -19,26 +20,27 @@ use super::tree::{HOT, base, data, hot, own};
 use crate::record;
 use crate::rng::Rng;
 
-/// The mode of a watch that stays, for a znode and all below it.
+/// The addWatch mode for a persistent watch on a znode and all of its descendants.
 const PERSISTENT_RECURSIVE: i32 = 1;
 
-/// Clients. With their batches they keep some hundred requests before the server, which is below
-/// `globalOutstandingLimit`, and enough to keep it busy.
+/// The number of clients. Together they keep a few hundred requests outstanding, which keeps a
+/// server busy but stays below `globalOutstandingLimit`.
 pub const CLIENTS: usize = 24;
 
-/// Steps of a client in a batch; a step is one request or two.
+/// The number of steps in a batch. Each step sends one or two requests.
 const BATCH_STEPS: usize = 20;
 
-/// Batches before a connection ends.
+/// The maximum number of batches per connection.
 const BATCHES_MAX: usize = 60;
 
-/// Znodes of each kind that a client has.
+/// The maximum number of persistent znodes per client, and also of ephemeral znodes.
 const CLIENT_ZNODES_MAX: usize = 8;
 
-/// What sessions ask for. Those that were left alone are over within the warm-up of a short run.
+/// The session timeout. It lets abandoned sessions expire within the warm-up of a short run.
 const TIMEOUT_MS: i32 = 6000;
 
-/// Time between two sessions that are left alone, so that their number does not follow the speed.
+/// The minimum time between abandoning two sessions, which keeps their number independent of the
+/// throughput.
 const ABANDON_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long a client waits before it connects again after a failure.
@@ -47,25 +49,25 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The state that the load shares with the sampling thread.
 #[derive(Debug, Default)]
 pub struct Shared {
-    /// Ends the clients.
+    /// Set to stop the clients.
     pub stop: AtomicBool,
-    /// Answers so far.
+    /// The number of replies received so far.
     pub answers: AtomicU64,
-    /// Connections that ended unexpectedly.
+    /// The number of connections that ended unexpectedly.
     pub lost: AtomicU64,
-    /// The newest zxid that a client has seen.
+    /// The highest zxid that any client has seen.
     pub zxid: AtomicI64,
-    /// An answer that no server may give.
+    /// A description of the latest incorrect reply, if there was one.
     pub wrong: Mutex<Option<String>>,
 }
 
 impl Shared {
-    /// Whether the clients are to end.
+    /// Returns whether the clients have been asked to stop.
     pub fn stopped(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }
 
-    /// Counts what happened to a connection, which is over.
+    /// Records the error that ended a connection.
     pub fn report(&self, error: Trouble) {
         match error {
             Trouble::Gone => {
@@ -78,13 +80,13 @@ impl Shared {
     }
 }
 
-/// Runs the clients until `stop` is set. A server that does not answer costs each client its time limit.
+/// Runs the clients until `stop` is set.
 pub fn run(shared: &Shared, addresses: &[SocketAddr], znodes: usize, mut rng: Rng) {
     let mut clients: Vec<Client> = (0..CLIENTS).map(Client::new).collect();
     let mut next_abandon = Instant::now();
     while !shared.stopped() {
         for client in &mut clients {
-            // Each client may wait for its whole time limit when a server hangs.
+            // Check for each client, because each may wait for its full timeout if a server hangs.
             if shared.stopped() {
                 return;
             }
@@ -116,9 +118,9 @@ pub fn run(shared: &Shared, addresses: &[SocketAddr], znodes: usize, mut rng: Rn
 struct Client {
     parent_path: String,
     link: Option<Link>,
-    /// A session that goes on with the next connection.
+    /// The session to resume on the next connection.
     saved_session: Option<ConnectResponse>,
-    /// Batches until the connection ends.
+    /// The number of batches left to send on this connection.
     batches_left: usize,
     retry_at: Instant,
     created_count: u64,
@@ -140,8 +142,8 @@ impl Client {
         }
     }
 
-    /// The connection is over, and perhaps the session. Znodes that were asked for may be there or
-    /// not; they are deleted in their turn.
+    /// Discards the connection and its session after an error. Unanswered creates may or may not
+    /// have succeeded, so their znodes remain queued for deletion.
     fn on_error(&mut self, shared: &Shared, error: Trouble) {
         shared.report(error);
         self.link = None;
@@ -151,7 +153,7 @@ impl Client {
         self.retry_at = Instant::now() + RETRY_DELAY;
     }
 
-    /// Connects when that is needed, and sends a batch.
+    /// Connects if necessary and sends a batch.
     fn send(
         &mut self,
         addresses: &[SocketAddr],
@@ -164,7 +166,7 @@ impl Client {
             }
             let saved_session = self.saved_session.take();
             let mut link = Link::open(*rng.pick(addresses), saved_session.as_ref(), TIMEOUT_MS)?;
-            // All that happens below the folder, as long as this connection lasts.
+            // Watch the client's entire subtree for the lifetime of this connection.
             link.ask(Op::ADD_WATCH, &record::path_int(&self.parent_path, PERSISTENT_RECURSIVE));
             self.link = Some(link);
             self.batches_left = 1 + rng.below(BATCHES_MAX);
@@ -179,7 +181,7 @@ impl Client {
         Ok(())
     }
 
-    /// One request, or two: a client with enough znodes deletes its oldest one.
+    /// Queues a random request. A create is followed by a delete if the client has too many znodes.
     fn step(&mut self, link: &mut Link, znodes: usize, rng: &mut Rng) {
         let hot = hot(rng.below(HOT));
         let base = base(rng.below(znodes));
@@ -209,7 +211,7 @@ impl Client {
             13..=15 => link.ask(Op::GET_DATA, &record::path_watch(&hot, true)),
             16 => link.ask(Op::GET_CHILDREN2, &record::path_watch(&self.parent_path, true)),
             17 => {
-                // A watch on a znode that is created soon.
+                // Watch a znode that may be created soon.
                 let path = format!("{}/n{:010}", self.parent_path, self.created_count + 1);
                 link.ask_perhaps(Op::EXISTS, &record::path_watch(&path, true));
             }
@@ -231,7 +233,8 @@ impl Client {
         Ok(())
     }
 
-    /// Ends the connection: leaves the session alone, moves it, or closes it.
+    /// Disconnects, and either abandons the session, saves it for the next connection, or closes
+    /// it.
     fn disconnect(&mut self, abandons: bool, moves: bool) -> Result<(), Trouble> {
         let mut link = self.link.take().expect("who leaves is there");
         if moves && !abandons {
@@ -248,7 +251,7 @@ impl Client {
     }
 }
 
-/// Deletes the oldest znode when there are enough. After a lost connection it may be missing.
+/// Deletes the oldest znode if there are too many. It may be missing after a lost connection.
 fn delete_oldest(link: &mut Link, own: &mut VecDeque<String>) {
     if own.len() > CLIENT_ZNODES_MAX {
         let path = own.pop_front().expect("there are enough");

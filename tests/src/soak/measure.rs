@@ -1,4 +1,4 @@
-//! What a server needs, seen from outside: `/proc`, its data folder and the word `mntr`.
+//! Measures a server's resource usage through `/proc`, its data directory and the `mntr` command.
 
 use std::fs;
 use std::path::Path;
@@ -11,59 +11,58 @@ use crate::server::Server;
 
 const MIB: f64 = 1_048_576.0;
 
-/// A data folder of this size ends the run, before it fills the disk of the machine. A million znodes
-/// need less than a tenth of it.
+/// The data directory size at which a run is aborted to avoid filling the disk. A million znodes
+/// need less than a tenth of this.
 const DISK_MIB_MAX: f64 = 10_240.0;
 
-/// How often `mntr` is asked before its answer counts as missing.
+/// The number of attempts to get a reply to `mntr`.
 const MNTR_ATTEMPTS: usize = 5;
 
-/// Resident memory. The allocator keeps a few pages of each size, and what it keeps wanders with the
-/// sizes of the data: a fiftieth, and 8 MiB for the buffers of clients and of a snapshot.
+/// Resident memory. The tolerance covers the allocator's cached pages, which vary with the data
+/// sizes, plus 8 MiB for client and snapshot buffers.
 pub static MEMORY: Figure = Figure { name: "memory", unit: "MiB", share: 0.02, slack: 8.0 };
-/// Open files. All clients may be connected to the same server at one moment and to others at the
-/// next, and a snapshot and two segments of the log may be open or not.
+/// The number of open files. It fluctuates as clients move between servers, and as a snapshot and
+/// up to two log segments are opened and closed.
 pub static FILES: Figure = Figure { name: "files", unit: "", share: 0.0, slack: 24.0 };
-/// Threads. One more may work for a moment when a sample is taken.
+/// The number of threads. A temporary thread may be running when a sample is taken.
 pub static THREADS: Figure = Figure { name: "threads", unit: "", share: 0.0, slack: 2.0 };
-/// The data folder. Its log goes and comes in segments of 64 MiB; a snapshot may be there beside those
-/// that are kept, which is a fifth of them at most.
+/// The size of the data directory. The log grows and shrinks in segments of 64 MiB, and a new
+/// snapshot temporarily adds up to a fifth to the retained ones.
 pub static DISK: Figure = Figure { name: "disk", unit: "MiB", share: 0.2, slack: 96.0 };
-/// Time since the last snapshot was complete. Snapshots come by the number of txns, so this follows
-/// the speed of the machine; a disk that others write to may need some seconds more for one.
+/// The time since the last snapshot completed. It depends on the machine's speed, because the
+/// transaction count triggers snapshots. A busy disk can add a few seconds.
 pub static SNAPSHOT_AGE: Figure =
     Figure { name: "snapshot", unit: "s old", share: 0.5, slack: 10.0 };
-/// Txns since the zxid of the last snapshot. The speed of the machine hardly matters here; the
-/// distance between two snapshots varies by a factor of two, by design.
+/// The number of transactions since the last snapshot. It barely depends on the machine's speed,
+/// but the snapshot interval deliberately varies by a factor of two.
 pub static SNAPSHOT_TXNS: Figure =
     Figure { name: "txns since", unit: "", share: 0.5, slack: 10_000.0 };
-/// Znodes. Each client has a few more or less; the ephemerals of sessions that were left alone stay
-/// until these expire, and a slow machine may be late with that.
+/// The number of znodes. It fluctuates slightly for each client, and includes the ephemerals of
+/// abandoned sessions, which may expire late on a slow machine.
 pub static ZNODES: Figure = Figure { name: "znodes", unit: "", share: 0.0, slack: 1000.0 };
-/// Sessions. Those that were left alone expire after their timeout and up to one tick more.
+/// The number of sessions. An abandoned session expires up to one tick after its timeout.
 pub static SESSIONS: Figure = Figure { name: "sessions", unit: "", share: 0.25, slack: 24.0 };
-/// Watches. The clients have some four hundred in all, and may all be at the same server.
+/// The number of watches. The clients have about 400 in total, which may all be on one server.
 pub static WATCHES: Figure = Figure { name: "watches", unit: "", share: 0.5, slack: 1000.0 };
-/// Time of the processor for each answer that clients got. Unlike a latency it hardly knows what else
-/// the machine does: two programs that share a core or its caches slow each other down by a half.
+/// The CPU time per reply. Other programs affect it less than they affect latency, although sharing
+/// a core or its caches can add 50%.
 pub static PROCESSOR: Figure = Figure { name: "processor", unit: "µs", share: 0.5, slack: 5.0 };
 
-/// The unit of the times in `/proc/PID/stat`, on all machines that we support.
+/// The tick rate of the times in `/proc/PID/stat` on all supported platforms.
 const TICKS_PER_S: f64 = 100.0;
 
-/// What was found at one moment.
+/// A server's resource usage at one point in time.
 #[derive(Debug)]
 pub struct Sample {
-    /// The figures.
     pub readings: Vec<Reading>,
-    /// The zxid of the newest snapshot; 0 without one.
+    /// The zxid of the newest snapshot, or 0 if there is none.
     pub snapshot: i64,
 }
 
-/// What a server needs now. `zxid` is the newest that a client has seen.
+/// Samples a server's resource usage. `zxid` is the highest zxid that any client has seen.
 ///
 /// # Errors
-/// When the server has ended, does not answer or needs too much of the disk, with the reason.
+/// Fails if the server has exited, does not respond, or uses too much disk space.
 pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
     let process = Path::new("/proc").join(server.pid().to_string());
     let status = fs::read_to_string(process.join("status")).map_err(|error| error.to_string())?;
@@ -102,11 +101,11 @@ pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
     Ok(Sample { readings, snapshot })
 }
 
-/// The processor's time that a server has taken since its start; 0 when it has ended.
+/// Returns the CPU time in seconds that a server has used since startup, or 0 if it has exited.
 pub fn processor_s(server: &Server) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{}/stat", server.pid())).unwrap_or_default();
-    // The program's name is in brackets and may contain spaces. After it, utime and stime are
-    // the 12th and 13th field.
+    // The program name is in parentheses and may contain spaces. utime and stime are the 12th and
+    // 13th fields after it.
     let fields = stat.rsplit_once(") ").map_or("", |(_, fields)| fields);
     let ticks = fields.split(' ').skip(11).take(2).filter_map(|text| parse_number(Some(text)));
     ticks.sum::<f64>() / TICKS_PER_S
@@ -116,7 +115,7 @@ fn parse_number(text: Option<&str>) -> Option<f64> {
     text?.parse().ok()
 }
 
-/// The disk space of all files below a folder. A file that is deleted meanwhile counts as 0.
+/// Returns the disk usage of all files under a directory, ignoring concurrently deleted files.
 fn disk_usage_bytes(directory: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let Ok(entries) = fs::read_dir(directory) else { return 0 };
@@ -128,7 +127,7 @@ fn disk_usage_bytes(directory: &Path) -> u64 {
     entries.flatten().map(size).sum()
 }
 
-/// How many seconds ago the newest snapshot was complete, and its zxid; zeros when there is none.
+/// Returns the age in seconds and the zxid of the newest snapshot, or zeros if there is none.
 fn newest_snapshot(directory: &Path) -> (f64, i64) {
     let Ok(entries) = fs::read_dir(directory) else { return (0.0, 0) };
     let snapshot = |entry: fs::DirEntry| {
@@ -143,7 +142,8 @@ fn newest_snapshot(directory: &Path) -> (f64, i64) {
     (age.as_secs_f64(), zxid)
 }
 
-/// Txns from one zxid to another; those of the last epoch only, when it is another one.
+/// Returns the number of transactions between two zxids. If their epochs differ, only the epoch of
+/// `to` is counted.
 fn txns_between(from: i64, to: i64) -> i64 {
     let counter = |zxid: i64| zxid & 0xffff_ffff;
     if from >> 32 == to >> 32 { (to - from).max(0) } else { counter(to) }

@@ -1,8 +1,7 @@
-//! A long run at full speed: real servers, clients that change much and clean up, and a comparison
-//! of the end of the run with its beginning.
+//! Detects resource leaks by running real servers under full load for a long time.
 //!
-//! The clients delete what they create, and their number is constant. So any growth in a server
-//! from the first minutes to the last ones is the server's fault.
+//! The number of clients is constant, and they delete everything that they create. Any growth
+//! between the beginning and the end of a run is therefore caused by the server.
 
 pub mod growth;
 pub mod record;

@@ -1,4 +1,4 @@
-//! How long single requests take while all others work: one client with one request at a time.
+//! Measures latency under load with a client that sends one request at a time.
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -13,28 +13,27 @@ use super::record::Reading;
 use super::tree::PROBE;
 use crate::record;
 
-/// The median of the writes. Latencies follow what else the machine does: a few ms become twice as many
-/// when another program takes one of two cores, and a disk that others write to adds some more. Growth
-/// too small to be distinguished from that shows in the processor's time for each answer.
+/// The median write latency. It can double when another program uses one of two cores, and a busy
+/// disk adds more. Growth that this noise hides still shows in the CPU time per reply.
 pub static WRITE_MEDIAN: Figure = Figure { name: "write", unit: "ms", share: 0.5, slack: 10.0 };
-/// The 99th percentile of the writes. In an interval of a second the slowest one or two make it, and a
-/// large file that another program writes holds these up for 100 ms and more.
+/// The 99th percentile of write latency. In a one-second interval, the slowest one or two writes
+/// determine it, and another program's disk writes can delay them by 100 ms or more.
 pub static WRITE_LATE: Figure = Figure { name: "write 99 %", unit: "ms", share: 0.5, slack: 200.0 };
-/// The median of the reads, which wait for no disk.
+/// The median read latency, which does not depend on the disk.
 pub static READ_MEDIAN: Figure = Figure { name: "read", unit: "ms", share: 0.5, slack: 2.0 };
-/// The 99th percentile of the reads: what a turn of the processor among several programs takes.
+/// The 99th percentile of read latency, which mostly reflects CPU scheduling delays.
 pub static READ_LATE: Figure = Figure { name: "read 99 %", unit: "ms", share: 0.5, slack: 25.0 };
 
-/// Time between two pairs of requests, so that the probe itself adds no load.
+/// The pause after each pair of requests, which keeps the probe's own load negligible.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Latencies since the last sample, in ms.
+/// The write and read latencies since the last sample, in milliseconds.
 #[derive(Debug, Default)]
 pub struct Latencies(Mutex<[Vec<f64>; 2]>);
 
 impl Latencies {
-    /// What was measured since the last call. In an interval without an answer the figures are those of
-    /// an interval that was lost: its length.
+    /// Returns the latency percentiles since the last call. If no reply arrived, the length of the
+    /// interval is reported as the latency.
     pub fn take(&self, interval: Duration) -> Vec<Reading> {
         let taken = std::mem::take(&mut *self.0.lock().expect("nobody panics with it"));
         let [writes, reads] = taken.map(|latencies_ms| {
@@ -53,7 +52,7 @@ impl Latencies {
     }
 }
 
-/// Measures until the load ends.
+/// Measures latencies until the load is stopped.
 pub fn run(shared: &Shared, address: SocketAddr, latencies: &Latencies) {
     let mut link = None;
     while !shared.stopped() {

@@ -1,13 +1,13 @@
-//! All samples of a run, by server and figure.
+//! Stores the samples of a run by server and metric.
 
 use std::fmt::Write;
 
 use super::growth::{Figure, SAMPLES_MIN, evaluate};
 
-/// A figure and its value now.
+/// A metric and its current value.
 pub type Reading = (&'static Figure, f64);
 
-/// One figure of one server, or of the clients, over the run.
+/// The values of one metric over a run, for one server or for the clients.
 #[derive(Debug)]
 struct Series {
     source: String,
@@ -15,12 +15,12 @@ struct Series {
     values: Vec<f64>,
 }
 
-/// All series, those of a figure in the order of the servers.
+/// All time series of a run. The series of each metric are in server order.
 #[derive(Debug, Default)]
 pub struct Record(Vec<Series>);
 
 impl Record {
-    /// Adds a sample of a server, or of the clients.
+    /// Adds a sample from `source`, which names a server or the clients.
     pub fn add(&mut self, source: &str, readings: &[Reading]) {
         for (figure, value) in readings {
             let matches = |series: &&mut Series| {
@@ -37,7 +37,7 @@ impl Record {
         }
     }
 
-    /// The newest values in one line; those of several servers are grouped.
+    /// Formats the latest values as one line, grouped by metric.
     pub fn newest(&self) -> String {
         let mut line = String::new();
         for (index, series) in self.0.iter().enumerate() {
@@ -59,10 +59,10 @@ impl Record {
         line
     }
 
-    /// Prints the verdict on each figure; returns those that grew.
+    /// Prints the verdict for each metric and returns the lines of the metrics that grew.
     ///
     /// # Errors
-    /// When there are too few samples to decide by.
+    /// Fails if there are too few samples.
     pub fn evaluate(&self) -> Result<Vec<String>, String> {
         let mut grown = Vec::new();
         for Series { source, figure, values } in &self.0 {
@@ -89,7 +89,7 @@ mod tests {
 
     const LEAKY: Figure = Figure { name: "pipes", unit: "", share: 0.1, slack: 1.0 };
 
-    /// Goal: the line and the verdict name the server whose figure grew, and no other.
+    /// Goal: the verdict names only the server whose metric grew.
     #[test]
     fn the_server_that_grew_is_named() {
         static PIPES: Figure = LEAKY;

@@ -1,7 +1,7 @@
-//! One run: starts the servers, loads them, samples them from outside, and evaluates.
+//! Runs a soak test, which starts servers, samples them under load, and checks for growth.
 //!
-//! Every call has a time limit of its own. A deadline for the whole program backs them up, so that a
-//! run also ends when one of them is faulty.
+//! Every call has its own timeout. An overall deadline also ends the run if one of those timeouts
+//! does not work.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,18 +18,19 @@ use crate::ensemble::Ensemble;
 use crate::rng::Rng;
 use crate::server::{Kind, Server};
 
-/// The shortest run that gives enough samples, with one each second.
+/// The shortest duration that produces enough samples at one sample per second.
 pub const SECONDS_MIN: u64 = 20;
 
-/// What making the znodes, the last answers and the removal of the files may take beside the run.
+/// The extra time allowed for creating the znodes, receiving the last replies and removing the
+/// files.
 const OVERHEAD_MAX: Duration = Duration::from_secs(480);
 
-/// What is run.
+/// The parameters of a soak test.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// How long the load lasts.
     pub seconds: u64,
-    /// Znodes that are there all the time.
+    /// The number of znodes that exist throughout the run.
     pub znodes: usize,
     /// The number of servers.
     pub servers: usize,
@@ -37,19 +38,19 @@ pub struct Options {
     pub seed: u64,
 }
 
-/// Runs, and prints what it measures.
+/// Runs a soak test and prints its measurements.
 ///
 /// # Errors
-/// What grew, or what went wrong.
+/// Fails if a metric grew or the run could not be completed.
 ///
 /// # Panics
-/// When the servers do not start; with their output.
+/// Panics with the servers' output if they do not start.
 pub fn run(options: &Options) -> Result<(), String> {
     println!("soak: {options:?}");
-    // Several snapshots fall into a run of a minute; a large tree keeps the default.
+    // Take several snapshots even in a one-minute run. A large tree uses the default interval.
     let snapshots = format!("snapCount={}", (options.znodes / 5).clamp(2000, 100_000));
     let members = vec![(Kind::Ours, "participant"); options.servers];
-    // The default history would still grow at the end of a short run.
+    // With the default limit, the history would still be growing at the end of a short run.
     let mut ensemble = Ensemble::start(&members, &[&snapshots, "agent.historyMaxMb=64"]);
     ensemble.wait_until("all servers serve", |ensemble| {
         (0..options.servers).all(|index| ensemble.mode(index).is_some())
@@ -85,7 +86,7 @@ pub fn run(options: &Options) -> Result<(), String> {
     if grown.is_empty() { Ok(()) } else { Err(format!("grown:\n  {}", grown.join("\n  "))) }
 }
 
-/// Ends the program, its servers and their files after this time, whatever any thread waits for.
+/// Starts a watchdog that kills the servers, removes their files and exits after `limit`.
 fn set_deadline(ensemble: &Ensemble, limit: Duration) {
     let servers: Vec<(String, PathBuf)> = ensemble
         .servers

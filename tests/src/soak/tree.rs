@@ -1,4 +1,4 @@
-//! The znodes that stay during the whole run: how they are named, and how they are made.
+//! Names and creates the znodes that exist throughout a run.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -9,55 +9,56 @@ use super::link::{Link, Trouble};
 use crate::record;
 use crate::rng::Rng;
 
-/// Znodes that are written again and again, and watched.
+/// The number of znodes that all clients frequently write and watch.
 pub const HOT: usize = 200;
 
-/// What the clients' latencies are measured on.
+/// The znode on which latencies are measured.
 pub const PROBE: &str = "/soak/probe";
 
-/// Children of one znode.
+/// The number of children per parent znode.
 const CHILDREN: usize = 1000;
 
-/// Requests between two looks at the answers.
+/// The maximum number of requests to send before reading their replies.
 const BATCH: usize = 500;
 
-/// The most data of a znode, in bytes. All writes draw from the same sizes, so that the sum stays.
+/// The limit on a znode's data size in bytes. All writes use the same size distribution, so the
+/// total size stays stable.
 const DATA_MAX: usize = 200;
 
-/// How long the znodes may take.
+/// The time limit for creating the znodes.
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// Segments of the log begin small and double up to 64 MiB, which takes 127 MiB in all. So much is
-/// written before the run, or the disk would seem to fill up in a short one.
+/// The amount of log data to write before the run. Log segments start small and double up to 64
+/// MiB, which takes 127 MiB in total. A short run would otherwise mistake this for a leak.
 const LOG_BYTES: usize = 160 << 20;
 
-/// Data of one of the writes that only fill the log.
+/// The data size of the writes that only serve to fill the log.
 const LARGE_BYTES: usize = 16 << 10;
 
-/// Data of a usual size.
+/// Returns znode data of a random size.
 pub fn data(rng: &mut Rng) -> &'static [u8] {
     &[7; DATA_MAX][..rng.below(DATA_MAX)]
 }
 
-/// One of the many znodes.
+/// Returns the path of one of the znodes that make up the bulk of the tree.
 pub fn base(index: usize) -> String {
     format!("/soak/base/{:04}/{:03}", index / CHILDREN, index % CHILDREN)
 }
 
-/// One of the few znodes that all clients write and watch.
+/// Returns the path of one of the few znodes that all clients write and watch.
 pub fn hot(index: usize) -> String {
     format!("/soak/hot/{index:03}")
 }
 
-/// Below this a client creates and deletes.
+/// Returns the path under which a client creates and deletes its own znodes.
 pub fn own(client: usize) -> String {
     format!("/soak/own/{client:03}")
 }
 
-/// Makes everything, and fills the log up to its usual size.
+/// Creates the initial tree and fills the log to its steady-state size.
 ///
 /// # Errors
-/// When a server fails or is too slow.
+/// Fails if the server returns an error, disconnects or is too slow.
 pub fn fill(
     address: SocketAddr,
     znodes: usize,
@@ -92,7 +93,7 @@ pub fn fill(
     filler.flush()
 }
 
-/// One client that writes as fast as it can, and prints how far it is.
+/// A client that writes as fast as possible and prints its progress.
 struct Filler {
     link: Link,
     started: Instant,
@@ -113,7 +114,7 @@ impl Filler {
         self.link.ask(op, record);
         self.waiting += 1;
         self.bytes += record.len();
-        // Few bytes at once: the answers are not read while these are sent.
+        // Keep batches small, because no replies are read while a batch is being sent.
         if self.waiting < BATCH && self.bytes < BATCH * DATA_MAX { Ok(()) } else { self.flush() }
     }
 

@@ -1,4 +1,4 @@
-//! Takes the samples of a run, one in each interval, and prints them.
+//! Samples the servers at regular intervals and prints the results.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -11,35 +11,35 @@ use super::record::Record;
 use crate::ensemble::Ensemble;
 use crate::server::Server;
 
-/// Lines that a run prints.
+/// The target number of samples in a run. Each sample is printed as one line.
 const SAMPLES_TARGET: u64 = 60;
 
-/// The longest time between two lines.
+/// The maximum time between two samples.
 const INTERVAL_S_MAX: u64 = 30;
 
-/// Without a single answer for so long the run has failed. An ensemble finds a new leader in less.
+/// How long clients may go without any reply before the run fails. An election takes less time.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// With fewer snapshots than these, a run does not show that old ones are removed.
+/// The minimum number of snapshots that shows whether old ones are removed.
 const SNAPSHOTS_MIN: usize = 4;
 
-/// The sampler of a run.
+/// The state that is needed to sample a run and evaluate the samples.
 pub struct Watch<'a> {
     ensemble: &'a mut Ensemble,
     shared: &'a Shared,
     latencies: &'a Latencies,
     record: Record,
-    /// Each snapshot that was the newest of its server when a sample was taken.
+    /// The server index and zxid of every snapshot that a sample has observed.
     snapshots: BTreeSet<(usize, i64)>,
-    /// The time of the processor that each server had taken at the last sample.
+    /// The total CPU time of each server at the last sample.
     cpu_times_s: Vec<f64>,
-    /// Answers at the last sample.
+    /// The total number of replies at the last sample.
     answers: u64,
     answered_at: Instant,
 }
 
 impl<'a> Watch<'a> {
-    /// Begins when the load does.
+    /// Creates a sampler. Call this when the load starts, because it records the initial CPU times.
     pub fn new(
         ensemble: &'a mut Ensemble,
         shared: &'a Shared,
@@ -53,10 +53,10 @@ impl<'a> Watch<'a> {
         Watch { ensemble, shared, latencies, record, snapshots, cpu_times_s, answers, answered_at }
     }
 
-    /// Takes samples until the time is over.
+    /// Takes samples for the given number of seconds.
     ///
     /// # Errors
-    /// When a server or a client cannot go on, with the reason.
+    /// Fails if a server cannot be sampled, or if clients receive incorrect replies or none at all.
     pub fn run(&mut self, seconds: u64) -> Result<(), String> {
         let interval = Duration::from_secs((seconds / SAMPLES_TARGET).clamp(1, INTERVAL_S_MAX));
         let started = Instant::now();
@@ -73,7 +73,7 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    /// Takes one sample; how many answers the clients got since the last one.
+    /// Takes one sample and returns the number of replies since the previous one.
     fn sample(&mut self, interval: Duration) -> Result<u64, String> {
         if let Some(wrong) = self.shared.wrong.lock().expect("no client panics with it").take() {
             return Err(wrong);
@@ -112,10 +112,10 @@ impl<'a> Watch<'a> {
         Ok(new_replies)
     }
 
-    /// Prints the verdict on each figure; returns those that grew.
+    /// Prints the verdict for each metric and returns the lines of the metrics that grew.
     ///
     /// # Errors
-    /// When the run was too short to decide by.
+    /// Fails if the run was too short to detect growth.
     pub fn evaluate(&self) -> Result<Vec<String>, String> {
         for index in 0..self.ensemble.servers.len() {
             let count = self.snapshots.iter().filter(|(server, _)| *server == index).count();
@@ -127,7 +127,7 @@ impl<'a> Watch<'a> {
     }
 }
 
-/// The end of what a server has printed.
+/// Returns the last lines of a server's output.
 fn last_lines(server: &Server) -> String {
     let output = server.output();
     let lines: Vec<&str> = output.lines().collect();
