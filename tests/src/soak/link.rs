@@ -50,7 +50,7 @@ impl Link {
         timeout_ms: i32,
     ) -> Result<Link, Trouble> {
         let stream = TcpStream::connect_timeout(&address, IO_TIMEOUT).map_err(|_| Trouble::Gone)?;
-        stream.set_write_timeout(Some(IO_TIMEOUT)).expect("a socket takes its options");
+        stream.set_write_timeout(Some(IO_TIMEOUT)).expect("the socket accepts a write timeout");
         let mut raw = Raw::over(stream);
 
         let mut request = new_session(timeout_ms);
@@ -64,7 +64,7 @@ impl Link {
 
         let frame = raw.frame_within(IO_TIMEOUT).ok().flatten().ok_or(Trouble::Gone)?;
         let session = ConnectResponse::decode(&mut Reader::new(&frame))
-            .map_err(|error| Trouble::Wrong(format!("the answer to a handshake: {error:?}")))?;
+            .map_err(|error| Trouble::Wrong(format!("invalid handshake reply: {error:?}")))?;
         if session.session_id == 0 {
             return Err(Trouble::Gone);
         }
@@ -111,10 +111,10 @@ impl Link {
                 Code::OK => {}
                 Code::NO_NODE if may_be_missing => {}
                 Code::SESSION_EXPIRED | Code::SESSION_MOVED => return Err(Trouble::Gone),
-                code => return Err(Trouble::Wrong(format!("{op:?} is answered with {code:?}"))),
+                code => return Err(Trouble::Wrong(format!("{op:?} failed with {code:?}"))),
             }
             if header.xid != xid {
-                let text = format!("{op:?} has xid {xid}, its answer {}", header.xid);
+                let text = format!("{op:?} has xid {xid}, but its reply has xid {}", header.xid);
                 return Err(Trouble::Wrong(text));
             }
             self.zxid = self.zxid.max(header.zxid.0);

@@ -74,7 +74,7 @@ impl Shared {
                 self.lost.fetch_add(1, Ordering::Relaxed);
             }
             Trouble::Wrong(text) => {
-                *self.wrong.lock().expect("no client panics with it") = Some(text);
+                *self.wrong.lock().expect("the mutex is not poisoned") = Some(text);
             }
         }
     }
@@ -172,7 +172,7 @@ impl Client {
             self.batches_left = 1 + rng.below(BATCHES_MAX);
         }
 
-        let mut link = self.link.take().expect("it was opened above");
+        let mut link = self.link.take().expect("the connection was opened above");
         for _ in 0..BATCH_STEPS {
             self.step(&mut link, znodes, rng);
         }
@@ -236,7 +236,7 @@ impl Client {
     /// Disconnects, and either abandons the session, saves it for the next connection, or closes
     /// it.
     fn disconnect(&mut self, abandons: bool, moves: bool) -> Result<(), Trouble> {
-        let mut link = self.link.take().expect("who leaves is there");
+        let mut link = self.link.take().expect("the client is connected");
         if moves && !abandons {
             self.saved_session = Some(link.session().clone());
             return Ok(());
@@ -254,7 +254,7 @@ impl Client {
 /// Deletes the oldest znode if there are too many. It may be missing after a lost connection.
 fn delete_oldest(link: &mut Link, own: &mut VecDeque<String>) {
     if own.len() > CLIENT_ZNODES_MAX {
-        let path = own.pop_front().expect("there are enough");
+        let path = own.pop_front().expect("the queue is not empty");
         link.ask_perhaps(Op::DELETE, &record::path_int(&path, -1));
     }
 }

@@ -68,23 +68,25 @@ pub fn measure(server: &Server, zxid: i64) -> Result<Sample, String> {
     let status = fs::read_to_string(process.join("status")).map_err(|error| error.to_string())?;
     let status_field = |label: &str| {
         let value = four_letter::field(&status, label).and_then(|text| text.split(' ').next());
-        parse_number(value).ok_or_else(|| format!("/proc shows no {label}: the process has ended"))
+        parse_number(value)
+            .ok_or_else(|| format!("/proc reports no {label}: the process has exited"))
     };
     let files = fs::read_dir(process.join("fd")).map_err(|error| error.to_string())?.count();
 
     let data = server.home().join("data");
     let disk_mib = disk_usage_bytes(&data) as f64 / MIB;
     if disk_mib > DISK_MIB_MAX {
-        return Err(format!("its data folder has grown to {disk_mib:.0} MiB"));
+        return Err(format!("the data directory has grown to {disk_mib:.0} MiB"));
     }
     let (age_s, snapshot) = newest_snapshot(&data.join("zk-agent"));
 
     let text = (0..MNTR_ATTEMPTS).find_map(|_| {
         four_letter::ask_within(server.address(), "mntr", std::time::Duration::from_secs(2))
     });
-    let text = text.ok_or("mntr is not answered")?;
+    let text = text.ok_or("the server did not respond to mntr")?;
     let mntr_field = |label: &str| {
-        parse_number(four_letter::field(&text, label)).ok_or(format!("mntr holds no {label}"))
+        parse_number(four_letter::field(&text, label))
+            .ok_or(format!("the mntr output has no {label}"))
     };
 
     let readings = vec![

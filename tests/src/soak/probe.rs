@@ -35,7 +35,7 @@ impl Latencies {
     /// Returns the latency percentiles since the last call. If no reply arrived, the length of the
     /// interval is reported as the latency.
     pub fn take(&self, interval: Duration) -> Vec<Reading> {
-        let taken = std::mem::take(&mut *self.0.lock().expect("nobody panics with it"));
+        let taken = std::mem::take(&mut *self.0.lock().expect("the mutex is not poisoned"));
         let [writes, reads] = taken.map(|latencies_ms| {
             if latencies_ms.is_empty() {
                 vec![interval.as_secs_f64() * 1000.0]
@@ -72,7 +72,7 @@ fn measure(
     if link.is_none() {
         *link = Some(Link::open(address, None, 30_000)?);
     }
-    let link = link.as_mut().expect("it was opened above");
+    let link = link.as_mut().expect("the connection was opened above");
 
     let requests = [
         (Op::SET_DATA, record::set_data(PROBE, Some(&[7; 100]), -1)),
@@ -84,7 +84,7 @@ fn measure(
         link.send();
         link.answers()?;
         let took_ms = started.elapsed().as_secs_f64() * 1000.0;
-        latencies.0.lock().expect("nobody panics with it")[index].push(took_ms);
+        latencies.0.lock().expect("the mutex is not poisoned")[index].push(took_ms);
     }
     Ok(())
 }

@@ -67,7 +67,7 @@ impl Record {
         let mut grown = Vec::new();
         for Series { source, figure, values } in &self.0 {
             if values.len() < SAMPLES_MIN {
-                return Err(format!("{} samples are too few to decide by", values.len()));
+                return Err(format!("{} samples are too few to detect growth", values.len()));
             }
             let verdict = evaluate(figure, values);
             let name = figure.name;

@@ -77,7 +77,7 @@ pub fn run(options: &Options) -> Result<(), String> {
     let sampled = sampler.run(options.seconds);
     shared.stop.store(true, Ordering::Relaxed);
     for thread in threads {
-        thread.join().map_err(|_| "a client was given an answer that it cannot read")?;
+        thread.join().map_err(|_| "a client panicked on a reply that it could not decode")?;
     }
 
     sampled?;
@@ -95,7 +95,7 @@ fn set_deadline(ensemble: &Ensemble, limit: Duration) {
         .collect();
     std::thread::spawn(move || {
         std::thread::sleep(limit);
-        println!("soak: FAILED: it did not end within {limit:?}");
+        println!("soak: FAILED: the run did not finish within {limit:?}");
         for (pid, home) in servers {
             let _ = Command::new("kill").arg("-KILL").arg(pid).status();
             let _ = std::fs::remove_dir_all(home);

@@ -137,7 +137,7 @@ impl Filler {
 
 fn describe_error(error: Trouble) -> String {
     match error {
-        Trouble::Gone => "the connection ended while the znodes were made".to_owned(),
+        Trouble::Gone => "the connection was lost while creating the znodes".to_owned(),
         Trouble::Wrong(text) => text,
     }
 }

@@ -75,7 +75,7 @@ impl<'a> Watch<'a> {
 
     /// Takes one sample and returns the number of replies since the previous one.
     fn sample(&mut self, interval: Duration) -> Result<u64, String> {
-        if let Some(wrong) = self.shared.wrong.lock().expect("no client panics with it").take() {
+        if let Some(wrong) = self.shared.wrong.lock().expect("the mutex is not poisoned").take() {
             return Err(wrong);
         }
 
@@ -85,7 +85,7 @@ impl<'a> Watch<'a> {
             self.answers = answers;
             self.answered_at = Instant::now();
         } else if self.answered_at.elapsed() > SILENCE_MAX {
-            return Err(format!("no client was answered for {SILENCE_MAX:?}"));
+            return Err(format!("no client received a reply for {SILENCE_MAX:?}"));
         }
 
         let zxid = self.shared.zxid.load(Ordering::Relaxed);
@@ -120,7 +120,7 @@ impl<'a> Watch<'a> {
         for index in 0..self.ensemble.servers.len() {
             let count = self.snapshots.iter().filter(|(server, _)| *server == index).count();
             if count < SNAPSHOTS_MIN {
-                return Err(format!("server {} took {count} snapshots: too few", index + 1));
+                return Err(format!("server {} took too few snapshots ({count})", index + 1));
             }
         }
         self.record.evaluate()
