@@ -33,7 +33,7 @@ enum Disk {
 }
 
 /// One round; ms from the signal to the first acknowledged write.
-fn round(ensemble: &mut Ensemble, end: End, number: usize) -> f64 {
+fn measure_failover(ensemble: &mut Ensemble, failure: End, number: usize) -> f64 {
     // Let the ensemble settle: no server is catching up, pings are answered, and the stopped leader
     // knows that it no longer leads.
     let mut leader = ensemble.wait_serving(3);
@@ -45,14 +45,16 @@ fn round(ensemble: &mut Ensemble, end: End, number: usize) -> f64 {
         }
         leader = now;
     }
-    match end {
+
+    match failure {
         End::Kill => ensemble.servers[leader].signal("KILL"),
         End::Stop => ensemble.servers[leader].signal("STOP"),
         End::Terminate => ensemble.servers[leader].signal("TERM"),
     }
-    let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
-    let took = ensemble.first_write(&others, &format!("/{end:?}-{number}"));
-    match end {
+    let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
+    let took = ensemble.first_write(&others, &format!("/{failure:?}-{number}"));
+
+    match failure {
         End::Stop => ensemble.servers[leader].signal("CONT"),
         End::Kill | End::Terminate => {
             ensemble.servers[leader].kill();
@@ -79,55 +81,76 @@ pub(super) fn load(ensemble: &mut Ensemble, znodes: usize) {
 
 /// A follower goes and comes back. Prints how long it takes to serve with the right tree, and what
 /// writes at the leader take meanwhile.
-fn back(ensemble: &mut Ensemble, disk: Disk, number: usize) {
+fn measure_recovery(ensemble: &mut Ensemble, disk: Disk, number: usize) {
     let leader = ensemble.wait_serving(3);
-    let (at, path) = ((leader + 1) % 3, format!("/{disk:?}-{number}"));
-    ensemble.first_write(&[at], &path);
+    let follower = (leader + 1) % 3;
+    let path = format!("/{disk:?}-{number}");
+    ensemble.first_write(&[follower], &path);
     match disk {
-        Disk::Intact | Disk::Wiped => ensemble.servers[at].kill(),
+        Disk::Intact | Disk::Wiped => ensemble.servers[follower].kill(),
         // Without a clean stop the last txn could pass for a torn write.
-        Disk::Damaged | Disk::WrongTree => drop(ensemble.servers[at].terminate()),
+        Disk::Damaged | Disk::WrongTree => {
+            let _ = ensemble.servers[follower].terminate();
+        }
     }
     match disk {
         Disk::Intact => {}
-        Disk::Wiped => ensemble.wipe(at),
-        Disk::Damaged | Disk::WrongTree => drop(ensemble.falsify(at, &path, disk != Disk::Damaged)),
+        Disk::Wiped => ensemble.wipe(follower),
+        Disk::Damaged | Disk::WrongTree => {
+            let _ = ensemble.falsify(follower, &path, disk != Disk::Damaged);
+        }
     }
-    let repairs = |all: &Ensemble| all.servers[at].output().matches("repair: done").count();
-    let wanted = repairs(ensemble) + usize::from(matches!(disk, Disk::Damaged | Disk::WrongTree));
+
+    let repairs =
+        |ensemble: &Ensemble| ensemble.servers[follower].output().matches("repair: done").count();
+    let expected_repairs =
+        repairs(ensemble) + usize::from(matches!(disk, Disk::Damaged | Disk::WrongTree));
     let mut conn = Conn::open(ensemble.address(leader));
     conn.call(Op::CREATE, &record::create("/back", b"", 0));
-    let (mut took, begun) = (Vec::new(), Instant::now());
-    ensemble.servers[at].respawn();
+    let mut latencies_ms = Vec::new();
+    let started = Instant::now();
+    ensemble.servers[follower].respawn();
     let set = record::set_data("/back", Some(&[7; 100]), -1);
     loop {
-        let asked = Instant::now();
+        let sent = Instant::now();
         assert_eq!(conn.code(Op::SET_DATA, &set), Code::OK);
-        took.push(asked.elapsed().as_secs_f64() * 1000.0);
-        if took.len() % 16 == 0 && repairs(ensemble) == wanted && ensemble.mode(at).is_some() {
+        latencies_ms.push(sent.elapsed().as_secs_f64() * 1000.0);
+        if latencies_ms.len() % 16 == 0
+            && repairs(ensemble) == expected_repairs
+            && ensemble.mode(follower).is_some()
+        {
             break;
         }
     }
-    let whole = begun.elapsed().as_millis();
-    took.sort_by(f64::total_cmp);
-    let (middle, worst) = (took[took.len() / 2], took[took.len() - 1]);
-    println!("back {number}, {disk:?}: {whole} ms; writes p50 {middle:.2} worst {worst:.1} ms");
+
+    let total_ms = started.elapsed().as_millis();
+    latencies_ms.sort_by(f64::total_cmp);
+    let median = latencies_ms[latencies_ms.len() / 2];
+    let worst = latencies_ms[latencies_ms.len() - 1];
+    println!("back {number}, {disk:?}: {total_ms} ms; writes p50 {median:.2} worst {worst:.1} ms");
 }
 
 pub fn main(rounds: usize, znodes: usize) -> ExitCode {
     let voter = (Kind::Ours, "participant");
     let mut ensemble = Ensemble::start(&[voter, voter, voter], &[]);
     load(&mut ensemble, znodes);
-    for end in [End::Kill, End::Terminate, End::Stop] {
-        let mut took: Vec<f64> = (0..rounds).map(|n| round(&mut ensemble, end, n)).collect();
+    for failure in [End::Kill, End::Terminate, End::Stop] {
+        let mut took: Vec<f64> =
+            (0..rounds).map(|number| measure_failover(&mut ensemble, failure, number)).collect();
         took.sort_by(f64::total_cmp);
         let last = took.len() - 1;
-        println!("{end:?}: min {:.0} p50 {:.0} max {:.0} ms", took[0], took[last / 2], took[last]);
+        println!(
+            "{failure:?}: min {:.0} p50 {:.0} max {:.0} ms",
+            took[0],
+            took[last / 2],
+            took[last]
+        );
     }
+
     for number in 0..rounds.min(3) {
         // A server repairs itself once a day, which a wiped one has forgotten.
         for disk in [Disk::Intact, Disk::Wiped, Disk::Damaged, Disk::Wiped, Disk::WrongTree] {
-            back(&mut ensemble, disk, number);
+            measure_recovery(&mut ensemble, disk, number);
         }
     }
     ExitCode::SUCCESS

@@ -22,12 +22,12 @@ use crate::tools::peer_root;
 /// Each client reads, writes and gets an event once in this time.
 const PERIOD: Duration = Duration::from_secs(2);
 
-fn print(what: &str, rounds: &[Noticed]) -> bool {
-    let (sum, mut pauses) =
-        (Noticed::sum(rounds), Vec::from_iter(rounds.iter().map(|it| it.longest)));
+fn report_rounds(scenario: &str, rounds: &[Noticed]) -> bool {
+    let sum = Noticed::sum(rounds);
+    let mut pauses: Vec<_> = rounds.iter().map(|round| round.longest).collect();
     pauses.sort();
     let ms = |percent: usize| pauses[(pauses.len() - 1) * percent / 100].as_millis();
-    println!("{what}: {sum}; longest of a round: p50 {} ms, p90 {} ms", ms(50), ms(90));
+    println!("{scenario}: {sum}; longest of a round: p50 {} ms, p90 {} ms", ms(50), ms(90));
     sum.closed == 0 && sum.errors.is_empty()
 }
 
@@ -48,8 +48,10 @@ impl Libraries {
         writeln!(self.0.stdin.as_ref().expect("a pipe")).expect("held.py runs");
         let mut lines = BufReader::new(self.0.stdout.as_mut().expect("a pipe")).lines();
         let line = lines.next().and_then(Result::ok).expect("held.py answers");
-        for (it, word) in noticed.iter_mut().zip(line.split(' ')).filter(|it| it.1 != "quiet") {
-            it.errors.push(format!("noticed by {word}"));
+        for (observed, word) in noticed.iter_mut().zip(line.split(' ')) {
+            if word != "quiet" {
+                observed.errors.push(format!("noticed by {word}"));
+            }
         }
     }
 }
@@ -65,7 +67,7 @@ pub fn main(clients: usize, rounds: usize, znodes: usize) -> ExitCode {
     let mut ensemble = Ensemble::start_with(&members, |_, options| options.managed());
     load(&mut ensemble, znodes);
     ensemble.wait_serving(3);
-    let addresses = [0, 1, 2].map(|at| ensemble.address(at));
+    let addresses = [0, 1, 2].map(|index| ensemble.address(index));
     let mut libraries = Libraries::start(&addresses);
     libraries.add_to(&mut []);
     let crowd = Crowd::start(&addresses, clients, PERIOD);
@@ -74,35 +76,43 @@ pub fn main(clients: usize, rounds: usize, znodes: usize) -> ExitCode {
         libraries.add_to(&mut noticed);
         noticed
     };
+
     take();
-    let mut is_unnoticed = print("without a fault", &[Noticed::sum(&take())]);
-    for (what, is_kill, after_leader) in [
+    let mut is_unnoticed = report_rounds("without a fault", &[Noticed::sum(&take())]);
+    for (scenario, is_kill, after_leader) in [
         ("leader killed", true, 0),
         ("leader restarted", false, 0),
         ("follower restarted", false, 1),
     ] {
-        let (mut own, mut others) = (Vec::new(), Vec::new());
+        let mut own = Vec::new();
+        let mut others = Vec::new();
         for _ in 0..rounds {
-            let at = (ensemble.wait_serving(3) + after_leader) % 3;
+            let index = (ensemble.wait_serving(3) + after_leader) % 3;
             if !is_kill {
-                ensemble.servers[at].terminate();
+                ensemble.servers[index].terminate();
             }
-            ensemble.servers[at].respawn_as_left();
+            ensemble.servers[index].respawn_as_left();
             ensemble.wait_serving(3);
             let mut noticed = take();
-            own.push(noticed.remove(at));
+            own.push(noticed.remove(index));
             others.push(Noticed::sum(&noticed));
         }
-        is_unnoticed &= print(&format!("{what}, clients of the others"), &others);
-        is_unnoticed &= is_kill || print(&format!("{what}, its own clients"), &own);
+        is_unnoticed &= report_rounds(&format!("{scenario}, clients of the others"), &others);
+        if !is_kill {
+            is_unnoticed &= report_rounds(&format!("{scenario}, its own clients"), &own);
+        }
     }
+
     if is_unnoticed {
         return ExitCode::SUCCESS;
     }
     let output = ensemble.output();
-    let closings =
-        output.lines().filter(|it| it.contains(" closed=") || it.contains("not_adopted"));
-    closings.filter(|line| line.contains("reason=")).for_each(|line| println!("{line}"));
+    for line in output.lines() {
+        let is_closing = line.contains(" closed=") || line.contains("not_adopted");
+        if is_closing && line.contains("reason=") {
+            println!("{line}");
+        }
+    }
     ExitCode::FAILURE
 }
 

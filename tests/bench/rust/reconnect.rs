@@ -21,7 +21,7 @@ use crate::server::{Kind, Options, Server};
 use crate::tunnel::settings;
 
 /// Clients that open their first connection at a time.
-const CALM: usize = 32;
+const INITIAL_BATCH: usize = 32;
 
 /// The session timeout of Apache's shell.
 const TIMEOUT_MS: i32 = 30_000;
@@ -50,22 +50,22 @@ pub struct Report {
 /// One client's connection.
 struct Link {
     socket: TcpStream,
-    sealed: TlsStream,
+    stream: TlsStream,
     /// The connect request, until it is sent.
     request: Vec<u8>,
     session: Option<ConnectResponse>,
 }
 
 impl Link {
-    fn go_on(&mut self) -> io::Result<()> {
-        if !self.sealed.shake_hands(&mut self.socket)? {
+    fn advance(&mut self) -> io::Result<()> {
+        if !self.stream.shake_hands(&mut self.socket)? {
             return Ok(());
         }
-        self.sealed.write(&mut self.socket, &self.request)?;
+        self.stream.write(&mut self.socket, &self.request)?;
         self.request.clear();
         // The answer is one small record.
         let mut frame = [0; 64];
-        let length = self.sealed.read(&mut self.socket, &mut frame)?;
+        let length = self.stream.read(&mut self.socket, &mut frame)?;
         let body = frame.get(4..length).ok_or(ErrorKind::UnexpectedEof)?;
         self.session = Some(ConnectResponse::decode(&mut Reader::new(body)).expect("an answer"));
         Ok(())
@@ -76,43 +76,48 @@ impl Link {
 struct Clients {
     address: SocketAddr,
     tls: Client,
-    dialled: usize,
+    dialed: usize,
 }
 
 impl Clients {
-    fn dial(&mut self, request: &ConnectRequest<'_>, poll: &Poll, at: usize) -> Link {
+    fn dial(&mut self, request: &ConnectRequest<'_>, poll: &Poll, index: usize) -> Link {
         // No TLS session is resumed under a name that is new.
-        self.dialled += 1;
-        let mut sealed = self.tls.open(&format!("name{}", self.dialled)).expect("a name");
+        self.dialed += 1;
+        let mut stream = self.tls.open(&format!("name{}", self.dialed)).expect("a name");
         let mut socket =
             TcpStream::connect(self.address).expect("a descriptor for each client; see ulimit -Hn");
         socket.set_nodelay(true).expect("a socket has options");
-        let both = Interest::READABLE | Interest::WRITABLE;
-        poll.registry().register(&mut socket, Token(at), both).expect("a new socket");
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        poll.registry().register(&mut socket, Token(index), interest).expect("a new socket");
         // What the socket does not take yet goes with its first event.
-        let _ = sealed.flush(&mut socket);
+        let _ = stream.flush(&mut socket);
+
         let mut body = Vec::new();
         request.encode(&mut body);
-        Link { socket, sealed, request: framed(&body), session: None }
+        Link { socket, stream, request: framed(&body), session: None }
     }
 
     /// Connects a client for each request, all at once, and waits for their answers.
     fn connect(&mut self, requests: &[ConnectRequest<'_>]) -> Vec<Link> {
-        let (mut poll, mut events) = (Poll::new().expect("a poll"), Events::with_capacity(256));
-        let dial = |(at, request)| self.dial(request, &poll, at);
+        let mut poll = Poll::new().expect("a poll");
+        let mut events = Events::with_capacity(256);
+        let dial = |(index, request)| self.dial(request, &poll, index);
         let mut links: Vec<Link> = requests.iter().enumerate().map(dial).collect();
-        let (begun, mut missing) = (Instant::now(), links.len());
+
+        let started = Instant::now();
+        let mut missing = links.len();
         while missing > 0 {
-            assert!(begun.elapsed() < LIMIT, "{missing} clients have no answer");
+            assert!(started.elapsed() < LIMIT, "{missing} clients have no answer");
             poll.poll(&mut events, Some(Duration::from_secs(1))).expect("a poll");
-            for Token(at) in events.iter().map(mio::event::Event::token) {
-                if links[at].session.is_some() {
+            for Token(index) in events.iter().map(mio::event::Event::token) {
+                if links[index].session.is_some() {
                     continue;
                 }
-                if links[at].go_on().is_err_and(|error| error.kind() != ErrorKind::WouldBlock) {
-                    links[at] = self.dial(&requests[at], &poll, at);
+                if links[index].advance().is_err_and(|error| error.kind() != ErrorKind::WouldBlock)
+                {
+                    links[index] = self.dial(&requests[index], &poll, index);
                 }
-                missing -= usize::from(links[at].session.is_some());
+                missing -= usize::from(links[index].session.is_some());
             }
         }
         links
@@ -126,17 +131,21 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
     let (options, address) = files.secure(Options::new(Kind::Ours));
     let server = Server::start(options.line(&format!("maxSessionTimeout={timeout_ms}")));
     let tls = Settings { names: Names::Unchecked, ..settings(&files.ca, Some(&files.client)) };
-    let mut load = Clients { address, tls: Client::new(&tls).expect("good files"), dialled: 0 };
+    let mut load = Clients { address, tls: Client::new(&tls).expect("good files"), dialed: 0 };
+
     // The first handshakes bring the server's code and threads into memory.
     let requests: Vec<_> = (0..clients).map(|_| new_session(timeout_ms)).collect();
-    load.connect(&requests[..clients.min(CALM)]);
+    load.connect(&requests[..clients.min(INITIAL_BATCH)]);
     let empty_bytes = resident_bytes(&server);
-    let links: Vec<Link> = requests.chunks(CALM).flat_map(|some| load.connect(some)).collect();
+    let links: Vec<Link> =
+        requests.chunks(INITIAL_BATCH).flat_map(|batch| load.connect(batch)).collect();
     let idle_bytes = resident_bytes(&server);
 
-    let (reader, (stop, stopped)) = (Conn::open(server.address()), mpsc::channel());
+    let reader = Conn::open(server.address());
+    let (stop, stopped) = mpsc::channel();
     let reading = std::thread::spawn(move || read_until(reader, &stopped));
-    let (begun, dialled) = (Instant::now(), load.dialled);
+    let started = Instant::now();
+    let dialed = load.dialed;
     let sessions: Vec<ConnectResponse> =
         links.into_iter().filter_map(|link| link.session).collect();
     let requests = sessions.iter().map(|old| ConnectRequest {
@@ -145,16 +154,17 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
         ..new_session(timeout_ms)
     });
     let links = load.connect(&requests.collect::<Vec<_>>());
-    let took = begun.elapsed();
+    let took = started.elapsed();
     drop(stop);
-    let back = links.iter().flat_map(|link| &link.session).zip(&sessions);
+
+    let resumed = links.iter().flat_map(|link| &link.session).zip(&sessions);
     Report {
         empty_bytes,
         idle_bytes,
         after_bytes: resident_bytes(&server),
         took,
-        expired: back.filter(|(new, old)| new.session_id != old.session_id).count(),
-        retries: load.dialled - dialled - clients,
+        expired: resumed.filter(|(new, old)| new.session_id != old.session_id).count(),
+        retries: load.dialed - dialed - clients,
         reads: reading.join().expect("the other client is served all the time"),
     }
 }
@@ -163,9 +173,9 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
 fn read_until(mut conn: Conn, stopped: &Receiver<()>) -> Vec<Duration> {
     let mut reads = Vec::new();
     loop {
-        let begun = Instant::now();
+        let started = Instant::now();
         conn.stat("/");
-        reads.push(begun.elapsed());
+        reads.push(started.elapsed());
         if stopped.recv_timeout(Duration::from_millis(1)) != Err(RecvTimeoutError::Timeout) {
             reads.sort();
             return reads;
@@ -188,14 +198,15 @@ pub fn main(clients: usize) -> ExitCode {
     let sizes = [report.empty_bytes, report.idle_bytes, report.after_bytes];
     let [empty, idle, after] = sizes.map(|bytes| bytes as f64 / 1e6);
     println!(
-        "resident: {empty:.1} MB empty, {idle:.1} MB with idle clients, {after:.1} MB after the burst of reconnects"
+        "resident: {empty:.1} MB empty, {idle:.1} MB with idle clients, \
+         {after:.1} MB after the burst of reconnects"
     );
     println!(
         "back in {:.1?}: {} sessions expired, {} retries",
         report.took, report.expired, report.retries
     );
-    let [median, most, worst] =
+    let [median, p99, worst] =
         [50, 99, 100].map(|percent| report.reads[(report.reads.len() - 1) * percent / 100]);
-    println!("reads of another client: median {median:.2?}, 99 % {most:.2?}, worst {worst:.2?}");
-    ExitCode::from(u8::from(report.expired > 0))
+    println!("reads of another client: median {median:.2?}, 99 % {p99:.2?}, worst {worst:.2?}");
+    if report.expired == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

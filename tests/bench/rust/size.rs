@@ -81,9 +81,11 @@ fn pipeline(conn: &mut Conn, op: Op, count: usize, mut record: impl FnMut(usize)
     let mut answered = 0;
     for first in (0..count).step_by(BATCH) {
         let end = count.min(first + BATCH);
-        let frames: Vec<_> = (first..end).map(|n| framed(&request(1, op, &record(n)))).collect();
+        let frames: Vec<_> =
+            (first..end).map(|index| framed(&request(1, op, &record(index)))).collect();
         conn.raw.send(&frames.concat());
-        while answered < if end == count { count } else { first } {
+        let awaited = if end == count { count } else { first };
+        while answered < awaited {
             let reply = conn.receive();
             // In the reply to a multi that failed, the first result has the type -1.
             let failed = op == Op::MULTI && reply.record.starts_with(&[0xff; 4]);
@@ -95,13 +97,13 @@ fn pipeline(conn: &mut Conn, op: Op, count: usize, mut record: impl FnMut(usize)
 
 fn fill(address: SocketAddr, znodes: usize) {
     let conn = &mut Conn::open(address);
-    pipeline(conn, Op::CREATE, PARENTS, |n| record::create(&format!("/p{n:04}"), b"", 0));
+    pipeline(conn, Op::CREATE, PARENTS, |index| record::create(&format!("/p{index:04}"), b"", 0));
     for first in (0..znodes).step_by(4 * MULTI) {
         // Few at a time: a server keeps the buffers that its largest batch has needed.
         let end = znodes.min(first + 4 * MULTI);
-        pipeline(conn, Op::MULTI, (end - first).div_ceil(MULTI), |n| {
-            let numbers = first + n * MULTI..end.min(first + (n + 1) * MULTI);
-            let creates = numbers.map(|n| (Op::CREATE, record::create(&path(n), &DATA, 0)));
+        pipeline(conn, Op::MULTI, (end - first).div_ceil(MULTI), |index| {
+            let numbers = first + index * MULTI..end.min(first + (index + 1) * MULTI);
+            let creates = numbers.map(|index| (Op::CREATE, record::create(&path(index), &DATA, 0)));
             record::multi(&creates.collect::<Vec<_>>())
         });
     }
@@ -109,17 +111,18 @@ fn fill(address: SocketAddr, znodes: usize) {
 
 fn cost(server: &Server, op: Op, count: usize, record: impl FnMut(usize) -> Vec<u8>) -> (Op, Cost) {
     let mut conn = Conn::open(server.address());
-    let (begun, before_s) = (Instant::now(), processor_s(server));
+    let started = Instant::now();
+    let before_s = processor_s(server);
     pipeline(&mut conn, op, count, record);
     let each_us = |seconds: f64| seconds * 1e6 / count as f64;
-    let wall_us = each_us(begun.elapsed().as_secs_f64());
+    let wall_us = each_us(started.elapsed().as_secs_f64());
     (op, Cost { wall_us, processor_us: each_us(processor_s(server) - before_s) })
 }
 
-fn wait_until(what: &str, pause: Duration, mut done: impl FnMut() -> bool) {
-    let begun = Instant::now();
+fn wait_until(activity: &str, pause: Duration, mut done: impl FnMut() -> bool) {
+    let started = Instant::now();
     while !done() {
-        assert!(begun.elapsed() < LIMIT, "{what} takes longer than {LIMIT:?}");
+        assert!(started.elapsed() < LIMIT, "{activity} takes longer than {LIMIT:?}");
         std::thread::sleep(pause);
     }
 }
@@ -133,25 +136,29 @@ fn waits_during(address: SocketAddr, work: impl FnOnce()) -> Waits {
             self.0.store(true, Ordering::Relaxed);
         }
     }
-    let (get, set) = (record::path_watch("/", false), record::set_data("/", Some(&DATA), -1));
+
+    let get = record::path_watch("/", false);
+    let set = record::set_data("/", Some(&DATA), -1);
     let stopped = &AtomicBool::new(false);
     std::thread::scope(|scope| {
         let stop = Stop(stopped);
         let clients = [(Op::GET_DATA, get), (Op::SET_DATA, set)].map(|(op, record)| {
-            let (mut conn, mut worst) = (Conn::open(address), Duration::ZERO);
+            let mut conn = Conn::open(address);
+            let mut worst = Duration::ZERO;
             scope.spawn(move || {
                 while !stopped.load(Ordering::Relaxed) {
-                    let asked = Instant::now();
+                    let sent = Instant::now();
                     conn.ok(op, &record);
-                    worst = worst.max(asked.elapsed());
+                    worst = worst.max(sent.elapsed());
                     std::thread::sleep(Duration::from_millis(1));
                 }
                 worst
             })
         });
-        let begun = Instant::now();
+
+        let started = Instant::now();
         work();
-        let took = begun.elapsed();
+        let took = started.elapsed();
         drop(stop);
         let [read, write] = clients.map(|client| client.join().expect("the client is served"));
         Waits { took, read, write }
@@ -162,20 +169,21 @@ fn waits_during(address: SocketAddr, work: impl FnOnce()) -> Waits {
 fn restart(server: &mut Server, line: &str) -> Duration {
     server.kill();
     server.configure(line);
-    let begun = Instant::now();
+    let started = Instant::now();
     server.respawn();
     wait_until("a start", Duration::from_millis(1), || {
         assert!(server.runs(), "the server has ended:\n{}", server.output());
         four_letter::try_ask(server.address(), "srvr").is_some_and(|text| text.contains("Mode: "))
     });
-    begun.elapsed()
+    started.elapsed()
 }
 
 /// Measures a standalone server with this many znodes of 100 bytes, and `requests` of each kind.
 pub fn standalone(znodes: usize, requests: usize) -> Report {
     let options = Options::new(Kind::Ours).line(NO_SNAPSHOTS).line("snapSizeLimitInKb=0");
     let mut server = Server::start(options);
-    let (address, empty_bytes) = (server.address(), resident_bytes(&server));
+    let address = server.address();
+    let empty_bytes = resident_bytes(&server);
     fill(address, znodes);
     let online_bytes = resident_bytes(&server);
     let calm = waits_during(address, || std::thread::sleep(Duration::from_secs(1)));
@@ -183,19 +191,23 @@ pub fn standalone(znodes: usize, requests: usize) -> Report {
     // Now one snapshot follows another. The first may begin before the clients are connected.
     let start_from_log = restart(&mut server, "snapCount=2");
     let mut snapshot = waits_during(address, || {
-        let both = || server.output().matches(TAKEN).count() >= 2;
-        wait_until("a snapshot", Duration::from_millis(20), both);
+        let has_two_snapshots = || server.output().matches(TAKEN).count() >= 2;
+        wait_until("a snapshot", Duration::from_millis(20), has_two_snapshots);
     });
     snapshot.took /= 2;
     let start_from_snapshot = restart(&mut server, NO_SNAPSHOTS);
     let restarted_bytes = resident_bytes(&server);
 
     let mut rng = Rng::new(1);
-    let mut any = || path(rng.below(znodes));
+    let mut random_path = || path(rng.below(znodes));
     let costs = [
-        cost(&server, Op::GET_DATA, requests, |_| record::path_watch(&any(), false)),
-        cost(&server, Op::SET_DATA, requests, |_| record::set_data(&any(), Some(&DATA), -1)),
-        cost(&server, Op::CREATE, requests, |n| record::create(&path(znodes + n), &DATA, 0)),
+        cost(&server, Op::GET_DATA, requests, |_| record::path_watch(&random_path(), false)),
+        cost(&server, Op::SET_DATA, requests, |_| {
+            record::set_data(&random_path(), Some(&DATA), -1)
+        }),
+        cost(&server, Op::CREATE, requests, |index| {
+            record::create(&path(znodes + index), &DATA, 0)
+        }),
     ];
     Report {
         empty_bytes,
@@ -236,10 +248,12 @@ fn run(znodes: usize) {
         let each = bytes.saturating_sub(report.empty_bytes) / znodes;
         println!("resident, {when}: {:.1} MB, {each} bytes for a znode", bytes as f64 / 1e6);
     }
-    let (log, snapshot) = (report.start_from_log, report.start_from_snapshot);
+    let log = report.start_from_log;
+    let snapshot = report.start_from_snapshot;
     println!("start: {snapshot:.3?} from a snapshot, {log:.3?} from the log");
     for (op, cost) in report.costs {
-        let (wall_us, processor_us) = (cost.wall_us, cost.processor_us);
+        let wall_us = cost.wall_us;
+        let processor_us = cost.processor_us;
         println!("{op:?}: {wall_us:.2} µs each, {processor_us:.2} µs of the server's CPU time");
     }
     print_waits("without a snapshot", report.calm);

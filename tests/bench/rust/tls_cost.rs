@@ -48,6 +48,7 @@ fn settings() -> Settings {
     let key = key_pair();
     let ca = params.self_signed(&key).expect("a good key").der().clone();
     let issuer = Issuer::new(params, key);
+
     let params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a host name");
     let key = key_pair();
     let certificate = params.signed_by(&key, &issuer).expect("a good key");
@@ -61,16 +62,16 @@ fn settings() -> Settings {
 }
 
 /// Lets one end do what it can. Returns how many plain bytes it read.
-fn turn(sealed: &mut TlsStream, from: &mut Line, to: &mut Line, buffer: &mut [u8]) -> usize {
+fn turn(stream: &mut TlsStream, from: &mut Line, to: &mut Line, buffer: &mut [u8]) -> usize {
     let mut count = 0;
     loop {
-        match sealed.read(from, buffer) {
+        match stream.read(from, buffer) {
             Ok(length) => count += length,
             Err(error) if error.kind() == ErrorKind::WouldBlock => break,
             Err(error) => panic!("{error}"),
         }
     }
-    sealed.flush(to).expect("a vector takes everything");
+    stream.flush(to).expect("a vector takes everything");
     count
 }
 
@@ -80,17 +81,18 @@ fn connect(
     server: &Server,
     buffer: &mut [u8],
 ) -> (TlsStream, TlsStream, Duration) {
-    let (mut up, mut down) = (Line::default(), Line::default());
+    let mut up = Line::default();
+    let mut down = Line::default();
     let mut client = client.open("localhost").expect("a host name");
     let mut spent = Duration::ZERO;
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut server = server.open();
-    spent += begun.elapsed();
+    spent += started.elapsed();
     while !server.is_open() || !up.0.is_empty() || !down.0.is_empty() {
         turn(&mut client, &mut down, &mut up, buffer);
-        let begun = Instant::now();
+        let started = Instant::now();
         turn(&mut server, &mut up, &mut down, buffer);
-        spent += begun.elapsed();
+        spent += started.elapsed();
     }
     (client, server, spent)
 }
@@ -107,19 +109,20 @@ fn requests(
     per_turn: u32,
     buffer: &mut [u8],
 ) -> f64 {
-    let (mut up, mut down) = (Line::default(), Line::default());
-    let answers = vec![7; 100 * per_turn as usize];
+    let mut up = Line::default();
+    let mut down = Line::default();
+    let replies = vec![7; 100 * per_turn as usize];
     let mut spent = Duration::ZERO;
     for _ in 0..REQUESTS / per_turn {
         for _ in 0..per_turn {
             client.write(&mut up, &[1; 40]).expect("a vector takes everything");
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         let count = turn(server, &mut up, &mut down, buffer);
-        server.write(&mut down, &answers).expect("a vector takes everything");
-        spent += begun.elapsed();
+        server.write(&mut down, &replies).expect("a vector takes everything");
+        spent += started.elapsed();
         assert_eq!(count, 40 * per_turn as usize);
-        assert_eq!(turn(client, &mut down, &mut up, buffer), answers.len());
+        assert_eq!(turn(client, &mut down, &mut up, buffer), replies.len());
     }
     spent.as_nanos() as f64 / f64::from(REQUESTS)
 }
@@ -132,12 +135,14 @@ pub fn main() -> ExitCode {
         let mut settings = settings();
         settings.protocols = Protocols::parse(protocol).expect("a known protocol").0;
         let server = Server::new(&settings).expect("good settings");
+
         let mut full = Duration::ZERO;
         for _ in 0..HANDSHAKES {
             // A new client remembers no session.
             let client = Client::new(&settings).expect("good settings");
             full += connect(&client, &server, &mut buffer).2;
         }
+
         let client = Client::new(&settings).expect("good settings");
         connect(&client, &server, &mut buffer);
         let mut resumed = Duration::ZERO;
@@ -146,6 +151,7 @@ pub fn main() -> ExitCode {
             assert!(server.was_resumed());
             resumed += spent;
         }
+
         let before = resident_bytes();
         for _ in 0..IDLE {
             let client = Client::new(&settings).expect("good settings");
@@ -157,6 +163,7 @@ pub fn main() -> ExitCode {
             full / HANDSHAKES,
             resumed / HANDSHAKES
         );
+
         let (mut client, mut server, _) = connect(&client, &server, &mut buffer);
         for per_turn in [1, 10, 100] {
             let nanoseconds = requests(&mut client, &mut server, per_turn, &mut buffer);

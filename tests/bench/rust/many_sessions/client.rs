@@ -19,9 +19,9 @@ pub const SETTINGS: &str = "/settings";
 pub const SERVICES: &str = "/services";
 
 /// The xid of a request after which its task goes on.
-const FURTHER: i32 = 1;
+const STEP_XID: i32 = 1;
 /// The xid of a task's last request.
-const LAST: i32 = 2;
+const LAST_XID: i32 = 2;
 
 /// What the clients do, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub struct Client {
     pub events: usize,
 }
 
-fn put(out: &mut Vec<u8>, xid: i32, op: Op, record: &[u8]) {
+fn append(out: &mut Vec<u8>, xid: i32, op: Op, record: &[u8]) {
     out.extend(framed(&request(xid, op, record)));
 }
 
@@ -82,8 +82,8 @@ impl Client {
         let mut request =
             ConnectRequest { last_zxid_seen: self.zxid_seen, ..new_session(timeout_ms) };
         if let Some(session) = &self.session {
-            (request.session_id, request.password) =
-                (session.session_id, Some(&session.password[..]));
+            request.session_id = session.session_id;
+            request.password = Some(&session.password[..]);
         }
         let mut body = Vec::new();
         request.encode(&mut body);
@@ -91,7 +91,7 @@ impl Client {
     }
 
     pub fn ping(out: &mut Vec<u8>) {
-        put(out, xid::PING, Op::PING, &[]);
+        append(out, xid::PING, Op::PING, &[]);
     }
 
     /// Writes the requests of the task.
@@ -99,13 +99,15 @@ impl Client {
         let own = &self.ephemeral;
         match self.task {
             Some(Task::Join) => {
-                put(out, FURTHER, Op::CREATE, &record::create(own, b"", flags::EPHEMERAL));
-                put(out, FURTHER, Op::EXISTS, &record::path_watch(own, true));
-                put(out, FURTHER, Op::GET_DATA, &record::path_watch(SETTINGS, true));
-                put(out, LAST, Op::GET_CHILDREN, &record::path_watch(SERVICES, true));
+                append(out, STEP_XID, Op::CREATE, &record::create(own, b"", flags::EPHEMERAL));
+                append(out, STEP_XID, Op::EXISTS, &record::path_watch(own, true));
+                append(out, STEP_XID, Op::GET_DATA, &record::path_watch(SETTINGS, true));
+                append(out, LAST_XID, Op::GET_CHILDREN, &record::path_watch(SERVICES, true));
             }
-            Some(Task::Check) => put(out, LAST, Op::SET_DATA, &record::set_data(own, None, -1)),
-            Some(Task::Close) => put(out, LAST, Op::CLOSE_SESSION, &[]),
+            Some(Task::Check) => {
+                append(out, LAST_XID, Op::SET_DATA, &record::set_data(own, None, -1))
+            }
+            Some(Task::Close) => append(out, LAST_XID, Op::CLOSE_SESSION, &[]),
             Some(Task::Return) | None => {}
         }
     }
@@ -113,25 +115,32 @@ impl Client {
     /// Takes a frame of the server, and writes the requests that follow from it.
     pub fn on_frame(&mut self, body: &[u8], out: &mut Vec<u8>) {
         if !self.is_attached {
-            return self.on_handshake(body, out);
+            self.on_handshake(body, out);
+            return;
         }
         let reply = Reply::parse(body);
         if let Some(event) = reply.event() {
-            let at = self.watched().iter().position(|path| *path == event.path);
-            self.events += usize::from(at.is_some_and(|at| std::mem::take(&mut self.watches[at])));
+            let index = self.watched().iter().position(|path| *path == event.path);
+            if let Some(index) = index
+                && self.watches[index]
+            {
+                self.watches[index] = false;
+                self.events += 1;
+            }
             return;
         }
+
         self.zxid_seen = self.zxid_seen.max(reply.header.zxid.0);
         match (self.task, reply.header.xid) {
-            (Some(Task::Join), LAST) => self.watches = [true; 3],
+            (Some(Task::Join), LAST_XID) => self.watches = [true; 3],
             (Some(Task::Return), xid::SET_WATCHES) => {}
-            (Some(Task::Check), LAST) if reply.header.code == Code::OK => {
+            (Some(Task::Check), LAST_XID) if reply.header.code == Code::OK => {
                 let stat = Stat::decode(&mut Reader::new(&reply.record)).expect("a stat");
                 let session = self.session.as_ref().map(|session| session.session_id);
                 self.has_ephemeral = Some(stat.ephemeral_owner) == session;
             }
-            (Some(Task::Check), LAST) => {}
-            (Some(Task::Close), LAST) => self.has_ended = true,
+            (Some(Task::Check), LAST_XID) => {}
+            (Some(Task::Close), LAST_XID) => self.has_ended = true,
             _ => return,
         }
         self.task = None;
@@ -145,17 +154,19 @@ impl Client {
         let response = ConnectResponse::decode(&mut Reader::new(body)).expect("a ConnectResponse");
         if response.session_id == 0 {
             // The reply to closeSession may have been lost with its connection.
-            (self.has_ended, self.has_expired) = (true, self.task.take() != Some(Task::Close));
+            self.has_ended = true;
+            self.has_expired = self.task.take() != Some(Task::Close);
             return;
         }
         self.is_attached = true;
         if self.session.replace(response).is_some() {
             let paths = self.watched();
-            let set = |at: usize| self.watches[at].then_some(paths[at]);
-            let (data, children) = ([set(0), set(1)], set(2));
+            let active_path = |index: usize| self.watches[index].then_some(paths[index]);
+            let data = [active_path(0), active_path(1)];
+            let children = active_path(2);
             let data: Vec<&str> = data.into_iter().flatten().collect();
             let record = record::set_watches(self.zxid_seen, &[&data, &[], children.as_slice()]);
-            put(out, xid::SET_WATCHES, Op::SET_WATCHES, &record);
+            append(out, xid::SET_WATCHES, Op::SET_WATCHES, &record);
         }
         self.ask(out);
     }

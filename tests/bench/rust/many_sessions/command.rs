@@ -50,19 +50,20 @@ fn print(plan: &Plan, report: &Report) {
     if let Some(outage) = report.outage {
         println!("leader killed to the probe's next write, which no row counts: {outage:.1?}");
     }
-    for it in &report.stretches {
+    for phase in &report.stretches {
         println!(
             "{}: all done in {:.2?}, busiest loop {:.2?} of CPU; probe's reads {}; writes {}",
-            it.name,
-            it.time.end - it.time.start,
-            it.loop_cpu,
-            latencies(&it.reads),
-            latencies(&it.writes)
+            phase.name,
+            phase.time.end - phase.time.start,
+            phase.loop_cpu,
+            latencies(&phase.reads),
+            latencies(&phase.writes)
         );
     }
-    for it in &report.memory {
-        let [before, peak, after] = [it.before, it.peak, it.after].map(|bytes| bytes as f64 / 1e6);
-        let id = it.server;
+    for memory in &report.memory {
+        let [before, peak, after] =
+            [memory.before, memory.peak, memory.after].map(|bytes| bytes as f64 / 1e6);
+        let id = memory.server;
         println!(
             "server {id}: resident {before:.1} MB before, {peak:.1} at most, {after:.1} after"
         );
@@ -86,5 +87,5 @@ pub fn main(args: &ManySessionsArgs) -> ExitCode {
     };
     let report = many_sessions::run(&plan);
     print(&plan, &report);
-    ExitCode::from(u8::from(report.lost != [0; 3]))
+    if report.lost == [0; 3] { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -46,7 +46,8 @@ fn connect([first, second]: [SocketAddr; 2]) -> Option<Conn> {
 }
 
 fn repeat(servers: [SocketAddr; 2], op: Op, record: &[u8], stopped: &Receiver<()>) -> Vec<Sample> {
-    let (mut samples, mut open) = (Vec::new(), None);
+    let mut samples = Vec::new();
+    let mut open = None;
     while stopped.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
         open = open.or_else(|| connect(servers));
         let Some(conn) = &mut open else { continue };

@@ -100,10 +100,11 @@ impl Workers {
             command.args(ensemble.servers.iter().map(|server| server.address().to_string()));
             let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
             let mut child = child.expect("nice runs");
-            let (output, (lines, printed)) = (child.stdout.take(), mpsc::channel());
+            let output = child.stdout.take();
+            let (lines, printed) = mpsc::channel();
             let output = BufReader::new(output.expect("it is a pipe")).lines();
             std::thread::spawn(|| {
-                output.map_while(Result::ok).try_for_each(move |l| lines.send(l))
+                output.map_while(Result::ok).try_for_each(move |line| lines.send(line))
             });
             (child, printed)
         };
@@ -151,10 +152,11 @@ struct Run {
 }
 
 impl Run {
-    fn measure<T>(&mut self, name: &'static str, act: impl FnOnce(&mut Run) -> T) -> T {
-        let (before, begun) = (self.loop_times(), Instant::now());
-        let result = act(self);
-        let time = begun..Instant::now();
+    fn measure<T>(&mut self, name: &'static str, phase: impl FnOnce(&mut Run) -> T) -> T {
+        let before = self.loop_times();
+        let started = Instant::now();
+        let result = phase(self);
+        let time = started..Instant::now();
         let used =
             self.loop_times().into_iter().zip(before).map(|(to, from)| to?.checked_sub(from?));
         let loop_cpu = used.flatten().max().unwrap_or_default();
@@ -171,22 +173,24 @@ impl Run {
     }
 
     /// Returns the sums of the load's counts, and the time from the leader's signal to its end.
-    fn rage(&mut self, plan: &Plan, per_process: usize) -> ([usize; 3], Range<Instant>) {
+    fn run_phases(&mut self, plan: &Plan, per_process: usize) -> ([usize; 3], Range<Instant>) {
         let mut workers = self.measure("join", |run| {
             let workers = Workers::start(plan, per_process, &run.ensemble);
             workers.wait("done");
             workers
         });
+
         let leader = self.ensemble.wait_serving(self.ensemble.servers.len());
         self.contact = usize::from(leader == 0);
         workers.order(&format!("return {leader}"));
         let killed = self.measure("return", |run| {
-            let signalled = Instant::now();
+            let signaled = Instant::now();
             run.ensemble.servers[leader].kill();
-            let killed = signalled..Instant::now();
+            let killed = signaled..Instant::now();
             workers.wait("done");
             killed
         });
+
         let counts = self.measure("fire", |run| {
             let mut conn = run.conn();
             conn.ok(Op::SET_DATA, &record::set_data(SETTINGS, None, -1));
@@ -194,16 +198,18 @@ impl Run {
             workers.order("check");
             workers.wait("done")
         });
+
         self.measure(if plan.vanishes { "expire" } else { "close" }, |run| {
             if !plan.vanishes {
                 workers.order("close");
                 workers.wait("done");
             }
             drop(workers);
-            let (mut conn, begun) = (run.conn(), Instant::now());
+            let mut conn = run.conn();
+            let started = Instant::now();
             while conn.stat(MEMBERS).num_children > 0 {
                 let limit = LIMIT + Duration::from_millis(plan.timeout_ms as u64);
-                assert!(begun.elapsed() < limit, "ephemerals outlive their sessions");
+                assert!(started.elapsed() < limit, "ephemerals outlive their sessions");
                 std::thread::sleep(Duration::from_millis(10));
             }
         });
@@ -220,35 +226,45 @@ pub fn run(plan: &Plan) -> Report {
     let per_process = plan.per_process.unwrap_or(files - (files / SPARE_ONE_IN).max(128));
     let processes = plan.sessions.div_ceil(per_process);
     let observers = processes.saturating_sub(2);
+
     let mut kinds = vec![(Kind::Ours, "participant"); 3];
     kinds.resize(3 + observers, (Kind::Ours, "observer"));
     let timeout = format!("maxSessionTimeout={}", plan.timeout_ms.max(30_000));
     let mut ensemble = Ensemble::start(&kinds, &[&timeout]);
     let contact = usize::from(ensemble.wait_serving(kinds.len()) == 0);
     let mut run = Run { ensemble, contact, stretches: Vec::new() };
+
     let mut conn = run.conn();
     for path in [MEMBERS, SETTINGS, SERVICES, "/probe"] {
         conn.create(path, 0);
     }
-    let before: Vec<usize> = run.ensemble.servers.iter().map(|it| bytes(it, "VmRSS:")).collect();
-    let servers = [contact, 1 - contact].map(|at| run.ensemble.address(at));
+    let before: Vec<usize> =
+        run.ensemble.servers.iter().map(|server| status_bytes(server, "VmRSS:")).collect();
+
+    let servers = [contact, 1 - contact].map(|index| run.ensemble.address(index));
     let reader = Probe::start(servers, Op::GET_DATA, record::path_watch("/probe", false));
     let writer = Probe::start(servers, Op::SET_DATA, record::set_data("/probe", None, -1));
-    let ([expired, ephemerals, events], killed) = run.rage(plan, per_process);
-    let (reads, writes) = (reader.finish(), writer.finish());
+    let ([expired, ephemerals, events], killed) = run.run_phases(plan, per_process);
+    let reads = reader.finish();
+    let writes = writer.finish();
     std::thread::sleep(plan.rest);
+
     let Run { mut ensemble, mut stretches, .. } = run;
     ensemble.assert_no_mismatch();
-    for it in &mut stretches {
-        (it.reads, it.writes) = (within(&reads, &it.time), within(&writes, &it.time));
+    for phase in &mut stretches {
+        phase.reads = latencies_within(&reads, &phase.time);
+        phase.writes = latencies_within(&writes, &phase.time);
     }
+
     let mut memory = Vec::new();
-    for ((it, before), server) in ensemble.servers.iter_mut().zip(before).zip(1..) {
-        if it.runs() {
-            let (peak, after) = (bytes(it, "VmHWM:"), bytes(it, "VmRSS:"));
+    for ((process, before), server) in ensemble.servers.iter_mut().zip(before).zip(1..) {
+        if process.runs() {
+            let peak = status_bytes(process, "VmHWM:");
+            let after = status_bytes(process, "VmRSS:");
             memory.push(Memory { server, before, peak, after });
         }
     }
+
     let next_write = writes.iter().find(|(sent, _)| *sent > killed.end);
     Report {
         observers,
@@ -261,7 +277,7 @@ pub fn run(plan: &Plan) -> Report {
 }
 
 /// The times of the requests that were sent in this stretch, ascending.
-fn within(samples: &[Sample], time: &Range<Instant>) -> Vec<Duration> {
+fn latencies_within(samples: &[Sample], time: &Range<Instant>) -> Vec<Duration> {
     let inside = samples.iter().filter(|(sent, _)| time.contains(sent));
     let mut times: Vec<Duration> = inside.map(|(_, took)| *took).collect();
     times.sort();
@@ -270,13 +286,16 @@ fn within(samples: &[Sample], time: &Range<Instant>) -> Vec<Duration> {
 
 /// The processor time of a running server's first thread, which runs its loop.
 fn loop_time(server: &mut Server) -> Option<Duration> {
-    let pid = server.runs().then(|| server.pid())?;
+    if !server.runs() {
+        return None;
+    }
+    let pid = server.pid();
     let text = std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/schedstat")).ok()?;
     Some(Duration::from_nanos(text.split(' ').next()?.parse().ok()?))
 }
 
 /// A size from the status of a running server.
-fn bytes(server: &Server, label: &str) -> usize {
+fn status_bytes(server: &Server, label: &str) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()));
     let status = status.expect("the server runs");
     let line = status.lines().find_map(|line| line.strip_prefix(label)).expect("Linux has it");

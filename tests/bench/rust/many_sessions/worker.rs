@@ -58,11 +58,14 @@ struct Worker {
 /// When the arguments or an order are malformed, or a socket cannot be made.
 pub fn run(arguments: &[String]) {
     zk_agent::sys::limits::raise_open_files();
-    let [first, count, timeout_ms] = [0, 1, 2].map(|at| arguments[at].parse().expect("a number"));
-    let (begun, (orders, ordered)) = (Instant::now(), mpsc::channel());
+    let [first, count, timeout_ms] =
+        [0, 1, 2].map(|index| arguments[index].parse().expect("a number"));
+    let started = Instant::now();
+    let (command_sender, commands) = mpsc::channel();
     std::thread::spawn(move || {
-        io::stdin().lines().map_while(Result::ok).try_for_each(|it| orders.send(it))
+        io::stdin().lines().map_while(Result::ok).try_for_each(|line| command_sender.send(line))
     });
+
     let mut worker = Worker {
         first,
         timeout_ms: timeout_ms as i32,
@@ -70,62 +73,76 @@ pub fn run(arguments: &[String]) {
         poll: Poll::new().expect("a poll"),
         clients: (first..first + count).map(Client::new).collect(),
         links: (0..count).map(|_| None).collect(),
-        waiting: (0..count).map(|at| (begun, at)).collect(),
+        waiting: (0..count).map(|index| (started, index)).collect(),
         dialing: 0,
         busy: count,
         pinged: 0,
     };
-    let (mut events, mut is_reported) = (Events::with_capacity(1024), false);
+
+    let mut events = Events::with_capacity(1024);
+    let mut is_reported = false;
     loop {
-        match ordered.try_recv() {
-            Ok(order) => {
-                worker.obey(&order);
+        match commands.try_recv() {
+            Ok(command) => {
+                worker.on_command(&command);
                 is_reported = false;
             }
             Err(TryRecvError::Empty) => {}
             Err(TryRecvError::Disconnected) => return,
         }
+
         worker.dial_due();
-        worker.ping_due(begun.elapsed());
+        worker.ping_due(started.elapsed());
         if worker.poll.poll(&mut events, Some(Duration::from_millis(10))).is_ok() {
-            events.iter().for_each(|event| worker.serve(event.token().0));
+            for event in events.iter() {
+                worker.serve(event.token().0);
+            }
         }
-        if worker.busy == 0 && !std::mem::replace(&mut is_reported, true) {
-            let sum = |of: fn(&Client) -> usize| worker.clients.iter().map(of).sum::<usize>();
-            let (expired, found) = (sum(|c| c.has_expired.into()), sum(|c| c.has_ephemeral.into()));
-            println!("done {expired} {found} {}", sum(|client| client.events));
+        if worker.busy == 0 && !is_reported {
+            is_reported = true;
+            let sum =
+                |count_of: fn(&Client) -> usize| worker.clients.iter().map(count_of).sum::<usize>();
+            let expired = sum(|client| client.has_expired.into());
+            let ephemerals = sum(|client| client.has_ephemeral.into());
+            println!("done {expired} {ephemerals} {}", sum(|client| client.events));
         }
     }
 }
 
 impl Worker {
-    fn obey(&mut self, order: &str) {
-        let mut lost = None;
-        let task = match order.split_once(' ').unwrap_or((order, "")) {
+    fn on_command(&mut self, command: &str) {
+        let mut killed_address = None;
+        let task = match command.split_once(' ').unwrap_or((command, "")) {
             ("return", killed) => {
-                lost = Some(self.servers.remove(killed.parse().expect("a server's number")).into());
+                killed_address =
+                    Some(self.servers.remove(killed.parse().expect("a server's number")).into());
                 Task::Return
             }
             ("check", _) => Task::Check,
             ("close", _) => Task::Close,
-            _ => panic!("{order:?} is no order"),
+            _ => panic!("{command:?} is no order"),
         };
-        for at in 0..self.clients.len() {
+
+        for index in 0..self.clients.len() {
             // The other servers hold their clients.
-            let server = self.links[at].as_ref().and_then(|link| link.socket.peer_addr().ok());
-            if !self.clients[at].has_ended && (lost.is_none() || lost == server) {
-                self.clients[at].task = Some(task);
+            let server = self.links[index].as_ref().and_then(|link| link.socket.peer_addr().ok());
+            if !self.clients[index].has_ended
+                && (killed_address.is_none() || killed_address == server)
+            {
+                self.clients[index].task = Some(task);
                 self.busy += 1;
-                self.send(at, Client::ask);
+                self.send(index, Client::ask);
             }
         }
         println!("begun");
     }
 
     /// Sends requests if the client's connection has its session.
-    fn send(&mut self, at: usize, write: impl FnOnce(&Client, &mut Vec<u8>)) {
-        if let Some(link) = self.links[at].as_mut().filter(|_| self.clients[at].is_attached) {
-            write(&self.clients[at], &mut link.output);
+    fn send(&mut self, index: usize, write: impl FnOnce(&Client, &mut Vec<u8>)) {
+        if self.clients[index].is_attached
+            && let Some(link) = &mut self.links[index]
+        {
+            write(&self.clients[index], &mut link.output);
             // A failed connection also has an event.
             let _ = link.flush();
         }
@@ -143,38 +160,50 @@ impl Worker {
     fn dial_due(&mut self) {
         let now = Instant::now();
         while self.dialing < DIALING_MAX
-            && let Some(&(from, at)) = self.waiting.front()
+            && let Some(&(from, index)) = self.waiting.front()
             && from <= now
         {
             self.waiting.pop_front();
-            let number = self.first + at;
-            let own = Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + number as u32);
-            let Some(mut socket) = connect(own, self.servers[number % self.servers.len()]) else {
-                self.waiting.push_back((now + RETRY, at));
+            let number = self.first + index;
+            let source = Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + number as u32);
+            let Some(mut socket) = connect(source, self.servers[number % self.servers.len()])
+            else {
+                self.waiting.push_back((now + RETRY, index));
                 continue;
             };
-            let both = Interest::READABLE | Interest::WRITABLE;
-            self.poll.registry().register(&mut socket, Token(at), both).expect("a new socket");
-            let output = self.clients[at].handshake(self.timeout_ms);
-            self.links[at] = Some(Link { socket, input: Vec::new(), output });
+            let interest = Interest::READABLE | Interest::WRITABLE;
+            self.poll
+                .registry()
+                .register(&mut socket, Token(index), interest)
+                .expect("a new socket");
+            let output = self.clients[index].handshake(self.timeout_ms);
+            self.links[index] = Some(Link { socket, input: Vec::new(), output });
             self.dialing += 1;
         }
     }
 
-    fn serve(&mut self, at: usize) {
-        let (Some(link), client) = (&mut self.links[at], &mut self.clients[at]) else { return };
-        let (was_attached, was_busy) = (client.is_attached, client.task.is_some());
+    fn serve(&mut self, index: usize) {
+        let Some(link) = &mut self.links[index] else { return };
+        let client = &mut self.clients[index];
+        let was_attached = client.is_attached;
+        let was_busy = client.task.is_some();
         let is_open = link.exchange(client).is_ok() && !client.has_ended;
-        self.busy -= usize::from(was_busy && client.task.is_none());
-        self.dialing -= usize::from(!was_attached && (client.is_attached || !is_open));
+        if was_busy && client.task.is_none() {
+            self.busy -= 1;
+        }
+        if !was_attached && (client.is_attached || !is_open) {
+            self.dialing -= 1;
+        }
         if is_open {
             return;
         }
-        (self.links[at], client.is_attached) = (None, false);
+
+        self.links[index] = None;
+        client.is_attached = false;
         match (client.has_ended, was_attached) {
             (true, _) => {}
-            (false, true) => self.waiting.push_front((Instant::now(), at)),
-            (false, false) => self.waiting.push_back((Instant::now() + RETRY, at)),
+            (false, true) => self.waiting.push_front((Instant::now(), index)),
+            (false, false) => self.waiting.push_back((Instant::now() + RETRY, index)),
         }
     }
 }
@@ -200,7 +229,9 @@ impl Link {
     fn flush(&mut self) -> io::Result<()> {
         while !self.output.is_empty() {
             match self.socket.write(&self.output) {
-                Ok(length) => drop(self.output.drain(..length)),
+                Ok(length) => {
+                    self.output.drain(..length);
+                }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error),
             }
@@ -210,7 +241,7 @@ impl Link {
 }
 
 /// Begins a connection from this address; `None` if it fails at once.
-fn connect(own: Ipv4Addr, server: SocketAddrV4) -> Option<TcpStream> {
+fn connect(source: Ipv4Addr, server: SocketAddrV4) -> Option<TcpStream> {
     assert!(server.ip().is_loopback(), "the load stays on loopback: {server}");
     let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
     let fd = socket::socket(AddressFamily::Inet, SockType::Stream, flags, None);
@@ -218,8 +249,8 @@ fn connect(own: Ipv4Addr, server: SocketAddrV4) -> Option<TcpStream> {
     // Ports that `bind` chooses are lost to every `connect` of the host, and many clients would take all.
     socket::setsockopt(&fd, sockopt::IpBindAddressNoPort, &true).expect("a socket has options");
     socket::setsockopt(&fd, sockopt::TcpNoDelay, &true).expect("a socket has options");
-    let own = SockaddrIn::from(SocketAddrV4::new(own, 0));
-    socket::bind(fd.as_raw_fd(), &own).expect("all of 127.0.0.0/8 is local");
+    let source = SockaddrIn::from(SocketAddrV4::new(source, 0));
+    socket::bind(fd.as_raw_fd(), &source).expect("all of 127.0.0.0/8 is local");
     let result = socket::connect(fd.as_raw_fd(), &SockaddrIn::from(server));
     matches!(result, Ok(()) | Err(Errno::EINPROGRESS)).then(|| TcpStream::from_std(fd.into()))
 }
