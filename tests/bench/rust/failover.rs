@@ -1,10 +1,12 @@
-//! zk-test failover [ROUNDS [ZNODES]]: three servers on loopback, whose leader is killed, stopped by SIGSTOP,
-//! and asked to end; how long until the first write through another server is acknowledged, in ms. Then
-//! how long a server that was killed takes to serve again, one that has lost its disk, one with a damaged
-//! log and one with a wrong tree, and what single writes at the leader take meanwhile. The tree has ZNODES
-//! znodes of 100 bytes.
+//! Measures failover and recovery times: `zk-test failover [ROUNDS [ZNODES]]`.
 //!
-//! A measurement to look at, not a test: it holds for the machine and the build it ran on.
+//! Three servers run on loopback with `ZNODES` znodes of 100 bytes each. The first part kills,
+//! terminates or pauses the leader, and measures the time until another server acknowledges a
+//! write. The second part restarts a follower with intact data, an empty disk, a damaged log or a
+//! wrong tree. It measures the time until that follower serves again, and the leader's write
+//! latency in the meantime.
+//!
+//! This is a benchmark rather than a test, so its results depend on the machine and the build.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -15,7 +17,7 @@ use crate::record;
 use crate::server::Kind;
 use zk_wire::{Code, Op};
 
-/// What happens to the leader.
+/// The way in which the leader is made to fail.
 #[derive(Clone, Copy, Debug)]
 enum End {
     Kill,
@@ -23,7 +25,7 @@ enum End {
     Terminate,
 }
 
-/// What a follower has when it comes back.
+/// The state of a follower's data when it restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Disk {
     Intact,
@@ -32,7 +34,7 @@ enum Disk {
     WrongTree,
 }
 
-/// One round; ms from the signal to the first acknowledged write.
+/// Fails the leader and returns the milliseconds until the first acknowledged write.
 fn measure_failover(ensemble: &mut Ensemble, failure: End, number: usize) -> f64 {
     // Let the ensemble settle: no server is catching up, pings are answered, and the stopped leader
     // knows that it no longer leads.
@@ -64,7 +66,7 @@ fn measure_failover(ensemble: &mut Ensemble, failure: End, number: usize) -> f64
     took.as_secs_f64() * 1000.0
 }
 
-/// Creates the znodes, a thousand below each parent.
+/// Creates the znodes in groups of 1,000 per parent.
 pub(super) fn load(ensemble: &mut Ensemble, znodes: usize) {
     let leader = ensemble.wait_serving(3);
     let mut conn = Conn::open(ensemble.address(leader));
@@ -79,8 +81,8 @@ pub(super) fn load(ensemble: &mut Ensemble, znodes: usize) {
     }
 }
 
-/// A follower goes and comes back. Prints how long it takes to serve with the right tree, and what
-/// writes at the leader take meanwhile.
+/// Restarts a follower. Prints how long it takes to serve the correct tree, and the leader's write
+/// latency during that time.
 fn measure_recovery(ensemble: &mut Ensemble, disk: Disk, number: usize) {
     let leader = ensemble.wait_serving(3);
     let follower = (leader + 1) % 3;
@@ -88,7 +90,7 @@ fn measure_recovery(ensemble: &mut Ensemble, disk: Disk, number: usize) {
     ensemble.first_write(&[follower], &path);
     match disk {
         Disk::Intact | Disk::Wiped => ensemble.servers[follower].kill(),
-        // Without a clean stop the last txn could pass for a torn write.
+        // Without a clean shutdown, the damaged transaction could be mistaken for a torn write.
         Disk::Damaged | Disk::WrongTree => {
             let _ = ensemble.servers[follower].terminate();
         }
@@ -148,7 +150,7 @@ pub fn main(rounds: usize, znodes: usize) -> ExitCode {
     }
 
     for number in 0..rounds.min(3) {
-        // A server repairs itself once a day, which a wiped one has forgotten.
+        // A server repairs itself at most once a day. Wiping its disk resets that limit.
         for disk in [Disk::Intact, Disk::Wiped, Disk::Damaged, Disk::Wiped, Disk::WrongTree] {
             measure_recovery(&mut ensemble, disk, number);
         }

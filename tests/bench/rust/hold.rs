@@ -1,11 +1,11 @@
-//! What clients notice of elections and restarts.
+//! Measures how elections and restarts affect connected clients.
 //!
-//! `zk-test hold [CLIENTS [ROUNDS [ZNODES]]]`: three servers on loopback. Their leader is killed ROUNDS
-//! times, and then restarted as often, as under systemd; then a follower. `tests/clients/held.py` runs other
-//! projects' clients beside the crowd.
+//! `zk-test hold [CLIENTS [ROUNDS [ZNODES]]]` runs three servers on loopback. It kills the leader
+//! `ROUNDS` times, restarts the leader as often in the way that systemd does, and then does the
+//! same restarts with a follower. `tests/clients/held.py` adds third-party clients to the load.
 //!
-//! `zk-test crowd CLIENTS ADDRESS...`: only the clients. For each line of its input it prints what they have
-//! noticed since the last one.
+//! `zk-test crowd CLIENTS ADDRESS...` runs only the clients. For each line on standard input, it
+//! prints the disruptions that they have noticed since the previous line.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ use crate::program::root;
 use crate::server::Kind;
 use crate::tools::peer_root;
 
-/// Each client reads, writes and gets an event once in this time.
+/// The period in which each client reads once, writes once and receives one watch event.
 const PERIOD: Duration = Duration::from_secs(2);
 
 fn report_rounds(scenario: &str, rounds: &[Noticed]) -> bool {
@@ -31,7 +31,7 @@ fn report_rounds(scenario: &str, rounds: &[Noticed]) -> bool {
     sum.closed == 0 && sum.errors.is_empty()
 }
 
-/// `tests/clients/held.py`, which ends with its input.
+/// The process that runs `tests/clients/held.py`. It exits when its standard input is closed.
 struct Libraries(Child);
 
 impl Libraries {
@@ -43,7 +43,7 @@ impl Libraries {
         Libraries(child.expect("tests/setup.sh has installed kazoo"))
     }
 
-    /// Adds an error for each address at which a client has noticed something since the last call.
+    /// Adds an error for each address whose clients have noticed a disruption since the last call.
     fn add_to(&mut self, noticed: &mut [Noticed]) {
         writeln!(self.0.stdin.as_ref().expect("a pipe")).expect("held.py runs");
         let mut lines = BufReader::new(self.0.stdout.as_mut().expect("a pipe")).lines();

@@ -1,4 +1,5 @@
-//! Measurements, each a command of `zk-test`. Their figures hold for one machine and one build.
+//! Benchmarks, each of which is a `zk-test` command. Their results depend on the machine and the
+//! build.
 
 pub mod many_sessions;
 pub mod failover;

@@ -1,6 +1,7 @@
-//! Many clients with certificates that lose their connections and come back at once, while another client reads.
+//! Measures what happens when many TLS clients reconnect at once while another client reads.
 //!
-//! All of them run in one thread, and each makes a full handshake.
+//! The reconnecting clients share one thread. Each performs a full handshake with a client
+//! certificate.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -20,30 +21,30 @@ use crate::secured::Files;
 use crate::server::{Kind, Options, Server};
 use crate::tunnel::settings;
 
-/// Clients that open their first connection at a time.
+/// The number of clients that open their initial connections concurrently.
 const INITIAL_BATCH: usize = 32;
 
-/// The session timeout of Apache's shell.
+/// The default session timeout of `zkCli.sh`.
 const TIMEOUT_MS: i32 = 30_000;
-/// How long clients may take to be connected.
+/// The time limit for a group of clients to connect.
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// What a burst of reconnects has cost.
+/// The measured cost of a burst of reconnects.
 #[derive(Debug)]
 pub struct Report {
-    /// Resident memory of the server before the clients came, in bytes.
+    /// The server's resident memory before the clients connected.
     pub empty_bytes: usize,
-    /// The same with all of them connected and idle.
+    /// The server's resident memory with all clients connected and idle.
     pub idle_bytes: usize,
-    /// The same after they came back.
+    /// The server's resident memory after the clients reconnected.
     pub after_bytes: usize,
-    /// Until the last one was back.
+    /// The time until the last client had reconnected.
     pub took: Duration,
-    /// Sessions that the server did not give back.
+    /// The number of sessions that could not be resumed.
     pub expired: usize,
-    /// Connections that ended before their session was there, and were made again.
+    /// The number of connections that failed during the handshake and were retried.
     pub retries: usize,
-    /// How long each read of the other client took meanwhile, ascending.
+    /// The other client's read latencies during the burst, in ascending order.
     pub reads: Vec<Duration>,
 }
 
@@ -63,7 +64,7 @@ impl Link {
         }
         self.stream.write(&mut self.socket, &self.request)?;
         self.request.clear();
-        // The answer is one small record.
+        // The reply fits in one small TLS record.
         let mut frame = [0; 64];
         let length = self.stream.read(&mut self.socket, &mut frame)?;
         let body = frame.get(4..length).ok_or(ErrorKind::UnexpectedEof)?;
@@ -72,7 +73,7 @@ impl Link {
     }
 }
 
-/// Makes connections.
+/// A factory for TLS connections to one server.
 struct Clients {
     address: SocketAddr,
     tls: Client,
@@ -81,7 +82,7 @@ struct Clients {
 
 impl Clients {
     fn dial(&mut self, request: &ConnectRequest<'_>, poll: &Poll, index: usize) -> Link {
-        // No TLS session is resumed under a name that is new.
+        // Use a new server name each time to prevent TLS session resumption.
         self.dialed += 1;
         let mut stream = self.tls.open(&format!("name{}", self.dialed)).expect("a name");
         let mut socket =
@@ -89,7 +90,7 @@ impl Clients {
         socket.set_nodelay(true).expect("a socket has options");
         let interest = Interest::READABLE | Interest::WRITABLE;
         poll.registry().register(&mut socket, Token(index), interest).expect("a new socket");
-        // What the socket does not take yet goes with its first event.
+        // Any data that cannot be written yet is sent after the socket's first poll event.
         let _ = stream.flush(&mut socket);
 
         let mut body = Vec::new();
@@ -97,7 +98,7 @@ impl Clients {
         Link { socket, stream, request: framed(&body), session: None }
     }
 
-    /// Connects a client for each request, all at once, and waits for their answers.
+    /// Connects one client per request, all at once, and waits for the replies.
     fn connect(&mut self, requests: &[ConnectRequest<'_>]) -> Vec<Link> {
         let mut poll = Poll::new().expect("a poll");
         let mut events = Events::with_capacity(256);
@@ -169,7 +170,7 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
     }
 }
 
-/// Reads once a millisecond.
+/// Reads once per millisecond until stopped, and returns the sorted latencies.
 fn read_until(mut conn: Conn, stopped: &Receiver<()>) -> Vec<Duration> {
     let mut reads = Vec::new();
     loop {
@@ -183,7 +184,7 @@ fn read_until(mut conn: Conn, stopped: &Receiver<()>) -> Vec<Duration> {
     }
 }
 
-/// The resident memory of a server, in bytes.
+/// Returns the resident memory of a server in bytes.
 pub(crate) fn resident_bytes(server: &Server) -> usize {
     let status =
         std::fs::read_to_string(format!("/proc/{}/status", server.pid())).expect("it runs");
@@ -191,8 +192,9 @@ pub(crate) fn resident_bytes(server: &Server) -> usize {
     line.trim_end_matches("kB").trim().parse::<usize>().expect("a number") * 1024
 }
 
-/// zk-test reconnect [CLIENTS]: measures what 10,000 clients with certificates cost the server of `$ZK_AGENT_BIN`, while they are
-/// idle and when all come back at once. Ends with 1 when a session has expired.
+/// Runs `zk-test reconnect [CLIENTS]`, which measures the `$ZK_AGENT_BIN` server with 10,000 TLS
+/// clients by default, both while they are idle and when all reconnect at once. Exits with code 1
+/// if a session expired.
 pub fn main(clients: usize) -> ExitCode {
     let report = run(clients, TIMEOUT_MS);
     let sizes = [report.empty_bytes, report.idle_bytes, report.after_bytes];

@@ -1,5 +1,5 @@
-//! What a large tree costs: memory, time to start, time for each request, and the waits of another
-//! client while a snapshot is written or a new learner gets the database.
+//! Measures the cost of a large tree: memory, startup time, time per request, and client latency
+//! while a snapshot is written or sent to a new learner.
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -19,56 +19,55 @@ use crate::{four_letter, record};
 
 const PARENTS: usize = 1000;
 
-/// Requests of each kind that are timed.
+/// The number of timed requests of each kind.
 const REQUESTS: usize = 500_000;
 const DATA: [u8; 100] = [7; 100];
-/// Creates in one multi while the tree is made.
+/// The number of creates per multi while the tree is being built.
 const MULTI: usize = 100;
-/// Requests that are sent together; twice as many are outstanding at most.
+/// The number of requests that are sent together. At most two batches are outstanding.
 const BATCH: usize = 100;
-/// How long a start, a snapshot or a catch-up may take.
+/// The time limit for starting a server, taking a snapshot or synchronizing a learner.
 const LIMIT: Duration = Duration::from_secs(600);
 const NO_SNAPSHOTS: &str = "snapCount=2000000000";
 const TAKEN: &str = "snapshot: taken";
 
-/// What one kind of request costs when it is pipelined, in µs.
+/// The average cost of one pipelined request.
 #[derive(Clone, Copy, Debug)]
 pub struct Cost {
-    /// By the client's clock.
+    /// The elapsed time, as measured by the client.
     pub wall_us: f64,
-    /// Of the server's threads, which the kernel counts in steps of 10 ms.
+    /// The CPU time of all server threads, which the kernel counts in steps of 10 ms.
     pub processor_us: f64,
 }
 
-/// How long something took, and what other clients saw meanwhile.
+/// The duration of an activity and the worst client latencies during it.
 #[derive(Clone, Copy, Debug)]
 pub struct Waits {
-    /// From its beginning to its end.
     pub took: Duration,
-    /// The longest read, which waits only for the loop.
+    /// The slowest read, which waits only for the event loop.
     pub read: Duration,
-    /// The longest write, which also waits for the disk.
+    /// The slowest write, which also waits for the disk.
     pub write: Duration,
 }
 
-/// The figures of a standalone server.
+/// The measurements of a standalone server.
 #[derive(Debug)]
 pub struct Report {
-    /// Resident memory without znodes, in bytes.
+    /// The resident memory with an empty tree.
     pub empty_bytes: usize,
-    /// The same after clients have created the znodes.
+    /// The resident memory after clients have created the znodes.
     pub online_bytes: usize,
-    /// The same after a start from a snapshot.
+    /// The resident memory after restarting from a snapshot.
     pub restarted_bytes: usize,
-    /// From the start of the process until it serves, with the log only.
+    /// The startup time when the server has to replay the entire log.
     pub start_from_log: Duration,
-    /// The same with a snapshot.
+    /// The startup time when the server loads a snapshot.
     pub start_from_snapshot: Duration,
-    /// The waits without a snapshot, for comparison.
+    /// The baseline latencies while no snapshot is being written.
     pub calm: Waits,
-    /// The waits during a snapshot.
+    /// The latencies while a snapshot is being written.
     pub snapshot: Waits,
-    /// Of getData and setData on random znodes, and of create.
+    /// The costs of getData and setData on random znodes, and of create.
     pub costs: [(Op, Cost); 3],
 }
 
@@ -99,7 +98,7 @@ fn fill(address: SocketAddr, znodes: usize) {
     let conn = &mut Conn::open(address);
     pipeline(conn, Op::CREATE, PARENTS, |index| record::create(&format!("/p{index:04}"), b"", 0));
     for first in (0..znodes).step_by(4 * MULTI) {
-        // Few at a time: a server keeps the buffers that its largest batch has needed.
+        // Send only a few at a time, because the server keeps the buffers of its largest batch.
         let end = znodes.min(first + 4 * MULTI);
         pipeline(conn, Op::MULTI, (end - first).div_ceil(MULTI), |index| {
             let numbers = first + index * MULTI..end.min(first + (index + 1) * MULTI);
@@ -129,7 +128,7 @@ fn wait_until(activity: &str, pause: Duration, mut done: impl FnMut() -> bool) {
 
 /// Runs `work` while one client reads and another writes, each once a millisecond.
 fn waits_during(address: SocketAddr, work: impl FnOnce()) -> Waits {
-    /// Ends the clients also when `work` panics.
+    /// A guard that stops the clients even if `work` panics.
     struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {
         fn drop(&mut self) {
@@ -165,7 +164,8 @@ fn waits_during(address: SocketAddr, work: impl FnOnce()) -> Waits {
     })
 }
 
-/// Kills the server, starts it with another line of settings, and returns the time until it serves.
+/// Kills the server, restarts it with an additional configuration line, and returns its startup
+/// time.
 fn restart(server: &mut Server, line: &str) -> Duration {
     server.kill();
     server.configure(line);
@@ -178,7 +178,8 @@ fn restart(server: &mut Server, line: &str) -> Duration {
     started.elapsed()
 }
 
-/// Measures a standalone server with this many znodes of 100 bytes, and `requests` of each kind.
+/// Measures a standalone server with `znodes` znodes of 100 bytes, using `requests` requests of
+/// each kind.
 pub fn standalone(znodes: usize, requests: usize) -> Report {
     let options = Options::new(Kind::Ours).line(NO_SNAPSHOTS).line("snapSizeLimitInKb=0");
     let mut server = Server::start(options);
@@ -188,7 +189,7 @@ pub fn standalone(znodes: usize, requests: usize) -> Report {
     let online_bytes = resident_bytes(&server);
     let calm = waits_during(address, || std::thread::sleep(Duration::from_secs(1)));
 
-    // Now one snapshot follows another. The first may begin before the clients are connected.
+    // Take snapshots continuously. The first may begin before the clients have connected.
     let start_from_log = restart(&mut server, "snapCount=2");
     let mut snapshot = waits_during(address, || {
         let has_two_snapshots = || server.output().matches(TAKEN).count() >= 2;
@@ -221,8 +222,8 @@ pub fn standalone(znodes: usize, requests: usize) -> Report {
     }
 }
 
-/// Measures the waits at the leader of three servers while a follower without data catches up.
-/// From about 200,000 znodes on, the leader sends its database and not its txns.
+/// Measures client latency on the leader of three servers while an empty follower catches up. Above
+/// about 200,000 znodes, the leader sends a snapshot instead of transactions.
 pub fn new_learner(znodes: usize) -> Waits {
     let lines = [NO_SNAPSHOTS, "snapSizeLimitInKb=0", "initLimit=300"];
     let mut ensemble = Ensemble::start(&[(Kind::Ours, "participant"); 3], &lines);
@@ -261,11 +262,11 @@ fn run(znodes: usize) {
     print_waits("while a new learner catches up", new_learner(znodes));
 }
 
-/// zk-test size [ZNODES]: measures the server of `$ZK_AGENT_BIN` with a million znodes of 100 bytes, or as many as
-/// given: memory, starts, requests, and the waits of other clients during a snapshot and a catch-up. Ten million
-/// need 6 GB of memory, and 10 GB in the directory for temporary files.
+/// Runs `zk-test size [ZNODES]`, which measures the `$ZK_AGENT_BIN` server with a million znodes of
+/// 100 bytes by default. Ten million znodes need 6 GB of memory and 10 GB in the temporary
+/// directory.
 ///
-/// A measurement to look at, not a test: it holds for the machine and the build it ran on.
+/// This is a benchmark rather than a test, so its results depend on the machine and the build.
 pub fn main(znodes: usize) -> ExitCode {
     run(znodes);
     ExitCode::SUCCESS

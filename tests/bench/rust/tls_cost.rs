@@ -1,7 +1,9 @@
-//! What TLS costs: handshakes, idle connections, and requests of 40 bytes with answers of 100.
+//! Measures the cost of TLS handshakes, idle connections, and 40-byte requests with 100-byte
+//! replies.
 //!
-//! `cargo run --profile dist -p zk-tests -- tls-cost`. Both ends run in one thread over
-//! vectors, so that the figures include no system calls. Times are the server's alone.
+//! Run it with `cargo run --profile dist -p zk-tests -- tls-cost`. Both endpoints share one thread
+//! and communicate through memory, so the results include no system calls. Only the server's time
+//! is counted.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -16,7 +18,7 @@ const HANDSHAKES: u32 = 2_000;
 const IDLE: usize = 10_000;
 const REQUESTS: u32 = 400_000;
 
-/// One direction. An empty one would block.
+/// One direction of an in-memory connection. Reading returns `WouldBlock` when it is empty.
 #[derive(Default)]
 struct Line(VecDeque<u8>);
 
@@ -36,12 +38,12 @@ impl Write for Line {
     }
 }
 
-/// A key for ECDSA with P-256. rcgen's default is P-384, which costs ring ten times as much.
+/// Generates an ECDSA P-256 key. rcgen defaults to P-384, which is ten times slower in ring.
 fn key_pair() -> KeyPair {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("random numbers")
 }
 
-/// Settings for both ends.
+/// Returns TLS settings that both the client and the server can use.
 fn settings() -> Settings {
     let mut params = CertificateParams::new(Vec::new()).expect("no names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -61,7 +63,8 @@ fn settings() -> Settings {
     }
 }
 
-/// Lets one end do what it can. Returns how many plain bytes it read.
+/// Processes one endpoint's input and flushes its output. Returns the number of plaintext bytes
+/// read.
 fn turn(stream: &mut TlsStream, from: &mut Line, to: &mut Line, buffer: &mut [u8]) -> usize {
     let mut count = 0;
     loop {
@@ -75,7 +78,7 @@ fn turn(stream: &mut TlsStream, from: &mut Line, to: &mut Line, buffer: &mut [u8
     count
 }
 
-/// A handshake, and the time that the server spent on it.
+/// Performs a handshake. Returns the client's stream, the server's stream and the server's time.
 fn connect(
     client: &Client,
     server: &Server,
@@ -102,7 +105,7 @@ fn resident_bytes() -> usize {
     text.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0) * 4096
 }
 
-/// Nanoseconds for one request and its answer, with `per_turn` requests in each turn.
+/// Returns the server's nanoseconds per request, with `per_turn` requests in each batch.
 fn requests(
     client: &mut TlsStream,
     server: &mut TlsStream,
@@ -129,7 +132,7 @@ fn requests(
 
 pub fn main() -> ExitCode {
     let mut buffer = vec![0; 64 << 10];
-    // Kept to the end, so that no connection uses memory that another one has left.
+    // Keep all connections until the end, so that none reuses memory that another has freed.
     let mut idle = Vec::with_capacity(2 * IDLE);
     for protocol in ["TLSv1.3", "TLSv1.2"] {
         let mut settings = settings();
@@ -138,7 +141,7 @@ pub fn main() -> ExitCode {
 
         let mut full = Duration::ZERO;
         for _ in 0..HANDSHAKES {
-            // A new client remembers no session.
+            // A new client has no TLS session to resume.
             let client = Client::new(&settings).expect("good settings");
             full += connect(&client, &server, &mut buffer).2;
         }

@@ -1,7 +1,7 @@
-//! The protocol of one client of the load, without I/O.
+//! Implements the protocol of one load client, without any I/O.
 //!
-//! A client has one task at a time. On each new connection it sets its watches again, and repeats the
-//! task if that is not done.
+//! A client works on one task at a time. After reconnecting, it restores its watches and retries
+//! the task if that is unfinished.
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::header::xid;
@@ -11,26 +11,27 @@ use zk_wire::{Code, Op, Reader, Stat};
 use crate::raw::{Reply, framed, new_session, request};
 use crate::record;
 
-/// The parent of the ephemerals.
+/// The parent of the clients' ephemeral znodes.
 pub const MEMBERS: &str = "/members";
-/// All clients watch its data.
+/// The znode whose data all clients watch.
 pub const SETTINGS: &str = "/settings";
-/// All clients watch its children.
+/// The znode whose children all clients watch.
 pub const SERVICES: &str = "/services";
 
-/// The xid of a request after which its task goes on.
+/// The xid of every request in a task except the last.
 const STEP_XID: i32 = 1;
 /// The xid of a task's last request.
 const LAST_XID: i32 = 2;
 
-/// What the clients do, in this order.
+/// The tasks that clients perform, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Task {
     /// Open a session, create the ephemeral, and watch it, [`SETTINGS`] and [`SERVICES`].
     Join,
-    /// Wait for the end of the connection, and make a new one.
+    /// Wait for the connection to close, and then reconnect.
     Return,
-    /// Write the ephemeral. The two shared watches were fired before, so all events precede the reply.
+    /// Write to the ephemeral znode. The two shared watches have already fired, so all three events
+    /// precede the reply.
     Check,
     /// Close the session.
     Close,
@@ -41,19 +42,19 @@ pub struct Client {
     ephemeral: String,
     session: Option<ConnectResponse>,
     zxid_seen: i64,
-    /// The watches on the ephemeral, [`SETTINGS`] and [`SERVICES`] that are set and have not fired.
+    /// Whether the watches on the ephemeral znode, [`SETTINGS`] and [`SERVICES`] are active.
     watches: [bool; 3],
-    /// The task, until it is done.
+    /// The current task, or `None` once it is complete.
     pub task: Option<Task>,
-    /// The present connection has the session.
+    /// Whether the current connection has completed its handshake.
     pub is_attached: bool,
-    /// The session is closed or has expired.
+    /// Whether the session has been closed or has expired.
     pub has_ended: bool,
-    /// It has expired, and nobody asked for that.
+    /// Whether the session expired before the client tried to close it.
     pub has_expired: bool,
-    /// The check has found the session's ephemeral.
+    /// Whether the check found the session's ephemeral znode.
     pub has_ephemeral: bool,
-    /// Watch events that have come.
+    /// The number of watch events received.
     pub events: usize,
 }
 
@@ -77,7 +78,7 @@ impl Client {
         }
     }
 
-    /// The first frame of a connection.
+    /// Returns the connect request, which is the first frame of a connection.
     pub fn handshake(&self, timeout_ms: i32) -> Vec<u8> {
         let mut request =
             ConnectRequest { last_zxid_seen: self.zxid_seen, ..new_session(timeout_ms) };
@@ -94,7 +95,7 @@ impl Client {
         append(out, xid::PING, Op::PING, &[]);
     }
 
-    /// Writes the requests of the task.
+    /// Appends the requests of the current task to `out`.
     pub fn ask(&self, out: &mut Vec<u8>) {
         let own = &self.ephemeral;
         match self.task {
@@ -112,7 +113,7 @@ impl Client {
         }
     }
 
-    /// Takes a frame of the server, and writes the requests that follow from it.
+    /// Handles a frame from the server and appends any resulting requests to `out`.
     pub fn on_frame(&mut self, body: &[u8], out: &mut Vec<u8>) {
         if !self.is_attached {
             self.on_handshake(body, out);

@@ -1,7 +1,8 @@
-//! zk-test many-sessions: measures what many sessions cost three servers of `$ZK_AGENT_BIN` when their leader is
-//! killed and all clients return. Ends with 1 when a session, an ephemeral or a watch is lost.
+//! Implements `zk-test many-sessions`, which measures the cost of reconnecting many sessions after
+//! the leader of three `$ZK_AGENT_BIN` servers is killed. The command exits with code 1 if a
+//! session, an ephemeral znode or a watch is lost.
 //!
-//! The times are a measurement to look at, not a test: they hold for the machine and the build.
+//! The times are reported but not checked, because they depend on the machine and the build.
 
 use std::num::NonZeroUsize;
 use std::process::ExitCode;

@@ -1,8 +1,8 @@
-//! Many sessions on an ensemble whose leader is killed, while another client reads and writes.
+//! Measures a leader failure in an ensemble with many sessions, while a probe reads and writes.
 //!
-//! Each session has an address of its own in 127.0.0.0/8, an ephemeral and three watches. The limit of
-//! open files applies to each process: the load runs in several, and observers are added where two
-//! voters cannot hold all connections.
+//! Each session has its own address in 127.0.0.0/8, one ephemeral znode and three watches. Because
+//! the open file limit applies per process, the load is spread over several processes, and
+//! observers are added if two voters cannot accept all connections.
 
 mod client;
 pub mod worker;

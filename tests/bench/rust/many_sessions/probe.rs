@@ -1,4 +1,4 @@
-//! A client beside the load that repeats one request and times it.
+//! Measures latency with a separate client that repeats one request during the load.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
@@ -14,7 +14,7 @@ use crate::raw::{Raw, new_session};
 /// The pause after each request, and between two attempts to connect.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// When a request was sent, and how long its reply took. A request whose connection ended has none.
+/// The send time and latency of a request. Requests that lose their connection are not sampled.
 pub type Sample = (Instant, Duration);
 
 pub struct Probe {
@@ -23,7 +23,7 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Begins to send the request to the first of two servers, or to the second if the first is down.
+    /// Starts sending the request to the first server, or to the second if the first is down.
     pub fn start(servers: [SocketAddr; 2], op: Op, record: Vec<u8>) -> Probe {
         let (stop, stopped) = mpsc::channel();
         Probe { stop, thread: std::thread::spawn(move || repeat(servers, op, &record, &stopped)) }

@@ -1,4 +1,4 @@
-//! Starts the servers and the load's processes, leads them through the burst of reconnects, and measures.
+//! Starts the servers and the worker processes, and measures each phase of the benchmark.
 
 use std::io::{BufRead, BufReader, Write};
 use std::ops::Range;
@@ -16,12 +16,12 @@ use crate::fixture::Conn;
 use crate::record;
 use crate::server::{Kind, Server};
 
-/// A process keeps one of this many descriptors for other things than the load.
+/// One in this many file descriptors is reserved for uses other than client connections.
 const SPARE_ONE_IN: usize = 20;
-/// How long the load may take for one task.
+/// The time limit for all clients to complete one task.
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// What to run.
+/// The parameters of the benchmark.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// A program that passes its arguments after `--worker` to [`worker::run`](super::worker::run).
@@ -30,62 +30,62 @@ pub struct Plan {
     pub sessions: usize,
     /// The timeout of each session, in ms.
     pub timeout_ms: i32,
-    /// The most connections of the load in one process; by default what the limit of open files allows.
+    /// The maximum number of client connections per process. The default follows from the open file
+    /// limit.
     pub per_process: Option<usize>,
-    /// The load's processes have the lowest priority.
+    /// Whether the worker processes run at the lowest priority.
     pub nice: bool,
-    /// At the end the load vanishes and its sessions expire. Otherwise it closes them.
+    /// Whether the clients let their sessions expire at the end instead of closing them.
     pub vanishes: bool,
-    /// How long the servers are idle before their memory is read for the last time.
+    /// How long the servers stay idle before the final memory measurement.
     pub rest: Duration,
 }
 
-/// A part of the run.
+/// The measurements of one phase of the benchmark.
 #[derive(Debug)]
 pub struct Stretch {
-    /// What the load did.
     pub name: &'static str,
-    /// From its beginning until the last client was done.
+    /// The period from the start of the phase until the last client finished.
     pub time: Range<Instant>,
-    /// The processor time of the busiest server's loop.
+    /// The CPU time of the busiest server's event loop.
     pub loop_cpu: Duration,
-    /// How long each read of the probe took, ascending.
+    /// The probe's read latencies, in ascending order.
     pub reads: Vec<Duration>,
-    /// The same for its writes.
+    /// The probe's write latencies, in ascending order.
     pub writes: Vec<Duration>,
 }
 
-/// Resident memory of a server that has survived, in bytes.
+/// The resident memory of a surviving server, in bytes.
 #[derive(Debug)]
 pub struct Memory {
-    /// Its id.
+    /// The server ID.
     pub server: usize,
-    /// Before the load came.
+    /// The usage before the clients connected.
     pub before: usize,
-    /// The most that it has had.
+    /// The peak usage.
     pub peak: usize,
-    /// After all sessions of the load have ended.
+    /// The usage after all load sessions have ended.
     pub after: usize,
 }
 
-/// What the burst of reconnects has cost.
+/// The results of the benchmark.
 #[derive(Debug)]
 pub struct Report {
-    /// Servers beside the three voters.
+    /// The number of observers in addition to the three voters.
     pub observers: usize,
-    /// The load's processes.
+    /// The number of worker processes.
     pub processes: usize,
-    /// Sessions that have expired, ephemerals that were gone, and watches that did not fire.
+    /// The numbers of expired sessions, missing ephemeral znodes, and watches that did not fire.
     pub lost: [usize; 3],
-    /// From the signal to the leader until the probe's next write was acknowledged.
+    /// The time from killing the leader until the probe's next write was acknowledged.
     pub outage: Option<Duration>,
-    /// The parts of the run, in their order.
+    /// The phases, in the order in which they ran.
     pub stretches: Vec<Stretch>,
-    /// One entry for each server but the killed one.
+    /// The memory usage of each surviving server.
     pub memory: Vec<Memory>,
 }
 
-/// The load's processes, each with the lines that it prints. They end when this is dropped.
+/// The worker processes, each with a channel of its output lines. They are killed on drop.
 struct Workers(Vec<(Child, Receiver<String>)>);
 
 impl Workers {
@@ -111,7 +111,7 @@ impl Workers {
         Workers((0..plan.sessions).step_by(per_process).map(start).collect())
     }
 
-    /// Gives an order, and waits until all clients have it.
+    /// Sends a command to every worker and waits until all have started on it.
     fn order(&mut self, order: &str) {
         for (child, _) in &mut self.0 {
             let input = child.stdin.as_mut().expect("it is a pipe");
@@ -120,7 +120,7 @@ impl Workers {
         self.wait("begun");
     }
 
-    /// Waits until each has printed this word; returns the sums of the numbers after it.
+    /// Waits until every worker has printed `word`, and returns the sums of the counts after it.
     fn wait(&self, word: &str) -> [usize; 3] {
         let mut sums = [0; 3];
         for (_, printed) in &self.0 {
@@ -143,10 +143,10 @@ impl Drop for Workers {
     }
 }
 
-/// The ensemble, and the parts of the run so far.
+/// The ensemble and the phases that have been measured so far.
 struct Run {
     ensemble: Ensemble,
-    /// A server that is not killed, for requests that are not the load's.
+    /// The index of a surviving server, which is used for setup and control requests.
     contact: usize,
     stretches: Vec<Stretch>,
 }
@@ -172,7 +172,8 @@ impl Run {
         Conn::open(self.ensemble.address(self.contact))
     }
 
-    /// Returns the sums of the load's counts, and the time from the leader's signal to its end.
+    /// Runs all phases. Returns the workers' total counts and the period during which the leader
+    /// was being killed.
     fn run_phases(&mut self, plan: &Plan, per_process: usize) -> ([usize; 3], Range<Instant>) {
         let mut workers = self.measure("join", |run| {
             let workers = Workers::start(plan, per_process, &run.ensemble);
@@ -217,10 +218,10 @@ impl Run {
     }
 }
 
-/// Runs a burst of reconnects on servers of its own.
+/// Starts an ensemble and runs the benchmark on it.
 ///
 /// # Panics
-/// When the load does not get done in time.
+/// Panics if the clients do not finish in time.
 pub fn run(plan: &Plan) -> Report {
     let files = zk_agent::sys::limits::raise_open_files() as usize;
     let per_process = plan.per_process.unwrap_or(files - (files / SPARE_ONE_IN).max(128));
@@ -276,7 +277,7 @@ pub fn run(plan: &Plan) -> Report {
     }
 }
 
-/// The times of the requests that were sent in this stretch, ascending.
+/// Returns the sorted latencies of the requests that were sent during the given period.
 fn latencies_within(samples: &[Sample], time: &Range<Instant>) -> Vec<Duration> {
     let inside = samples.iter().filter(|(sent, _)| time.contains(sent));
     let mut times: Vec<Duration> = inside.map(|(_, took)| *took).collect();
@@ -284,7 +285,7 @@ fn latencies_within(samples: &[Sample], time: &Range<Instant>) -> Vec<Duration> 
     times
 }
 
-/// The processor time of a running server's first thread, which runs its loop.
+/// Returns the CPU time of a running server's main thread, which runs the event loop.
 fn loop_time(server: &mut Server) -> Option<Duration> {
     if !server.runs() {
         return None;
@@ -294,7 +295,7 @@ fn loop_time(server: &mut Server) -> Option<Duration> {
     Some(Duration::from_nanos(text.split(' ').next()?.parse().ok()?))
 }
 
-/// A size from the status of a running server.
+/// Returns a memory size in bytes from the `/proc` status of a running server.
 fn status_bytes(server: &Server, label: &str) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()));
     let status = status.expect("the server runs");

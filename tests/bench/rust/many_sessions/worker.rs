@@ -1,8 +1,9 @@
-//! A process that runs a part of the load in one thread.
+//! Runs a share of the clients in a worker process, all on one thread.
 //!
-//! It takes orders as lines on its input: `return SERVER`, `check` and `close`. It prints `begun` when
-//! its clients have an order, and `done` with three counts when all have carried it out: expired
-//! sessions, ephemerals found and watch events. Joining needs no order. It ends with its input.
+//! The clients join at startup. The worker then reads the commands `return SERVER`, `check` and
+//! `close` from standard input, and exits when that is closed. It prints `begun` when its clients
+//! start on a command. When all have finished, it prints `done` followed by the numbers of expired
+//! sessions, ephemeral znodes found, and watch events.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -19,10 +20,10 @@ use zk_wire::frame::{self, Cut};
 
 use super::client::{Client, Task};
 
-/// Connections without a session at a time. More would overflow the servers' listen queues, and the
-/// kernel would repeat them only after a second.
+/// The maximum number of concurrent handshakes. More would overflow the servers' listen queues, and
+/// the kernel would only retry after a second.
 const DIALING_MAX: usize = 1000;
-/// A client waits this long after a connection that brought no session.
+/// How long a client waits before it retries a failed handshake.
 const RETRY: Duration = Duration::from_millis(100);
 /// The address of client 0.
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
@@ -34,28 +35,28 @@ struct Link {
 }
 
 struct Worker {
-    /// The number of its first client in the load.
+    /// The global number of this worker's first client.
     first: usize,
     timeout_ms: i32,
     servers: Vec<SocketAddrV4>,
     poll: Poll,
     clients: Vec<Client>,
     links: Vec<Option<Link>>,
-    /// Clients without a connection, and from when each may dial.
+    /// The disconnected clients, each with the earliest time at which it may connect.
     waiting: VecDeque<(Instant, usize)>,
-    /// Connections without a session.
+    /// The number of connections whose handshake is incomplete.
     dialing: usize,
-    /// Clients with a task.
+    /// The number of clients with an unfinished task.
     busy: usize,
-    /// Clients whose turn to ping has come, since the start.
+    /// The number of pings that have become due since startup.
     pinged: usize,
 }
 
-/// Runs clients until the input ends. `arguments`: the first client's number, how many there are, their
-/// timeout in ms, and the servers.
+/// Runs clients until standard input is closed. The arguments are the number of the first client,
+/// the client count, the session timeout in milliseconds, and the server addresses.
 ///
 /// # Panics
-/// When the arguments or an order are malformed, or a socket cannot be made.
+/// Panics if an argument or a command is malformed, or if a socket cannot be created.
 pub fn run(arguments: &[String]) {
     zk_agent::sys::limits::raise_open_files();
     let [first, count, timeout_ms] =
@@ -124,7 +125,7 @@ impl Worker {
         };
 
         for index in 0..self.clients.len() {
-            // The other servers hold their clients.
+            // Only the killed server's clients reconnect, because the other servers hold theirs.
             let server = self.links[index].as_ref().and_then(|link| link.socket.peer_addr().ok());
             if !self.clients[index].has_ended
                 && (killed_address.is_none() || killed_address == server)
@@ -137,18 +138,19 @@ impl Worker {
         println!("begun");
     }
 
-    /// Sends requests if the client's connection has its session.
+    /// Sends requests if the client has completed its handshake.
     fn send(&mut self, index: usize, write: impl FnOnce(&Client, &mut Vec<u8>)) {
         if self.clients[index].is_attached
             && let Some(link) = &mut self.links[index]
         {
             write(&self.clients[index], &mut link.output);
-            // A failed connection also has an event.
+            // A failure also triggers a poll event, and is handled there.
             let _ = link.flush();
         }
     }
 
-    /// The clients ping in turns, each three times within its timeout.
+    /// Sends the pings that are due. The clients take turns, and each pings three times per
+    /// timeout.
     fn ping_due(&mut self, since_start: Duration) {
         let count = self.clients.len();
         let due = since_start.as_millis() as usize * 3 * count / self.timeout_ms as usize;
@@ -209,7 +211,7 @@ impl Worker {
 }
 
 impl Link {
-    /// Gives the client what has arrived, and sends its requests. An error ends the connection.
+    /// Passes received frames to the client and sends its requests. An error ends the connection.
     fn exchange(&mut self, client: &mut Client) -> io::Result<()> {
         let mut chunk = [0; 1024];
         loop {
@@ -240,13 +242,14 @@ impl Link {
     }
 }
 
-/// Begins a connection from this address; `None` if it fails at once.
+/// Starts connecting from the `source` address. Returns `None` if that fails immediately.
 fn connect(source: Ipv4Addr, server: SocketAddrV4) -> Option<TcpStream> {
     assert!(server.ip().is_loopback(), "the load stays on loopback: {server}");
     let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
     let fd = socket::socket(AddressFamily::Inet, SockType::Stream, flags, None);
     let fd = fd.expect("a descriptor for each client; see ulimit -Hn");
-    // Ports that `bind` chooses are lost to every `connect` of the host, and many clients would take all.
+    // Let `connect` choose the port. A port that `bind` chooses is unavailable to every other
+    // `connect` on the host, so this many clients would exhaust the ephemeral ports.
     socket::setsockopt(&fd, sockopt::IpBindAddressNoPort, &true).expect("a socket has options");
     socket::setsockopt(&fd, sockopt::TcpNoDelay, &true).expect("a socket has options");
     let source = SockaddrIn::from(SocketAddrV4::new(source, 0));
