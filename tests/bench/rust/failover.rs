@@ -76,7 +76,7 @@ pub(super) fn load(ensemble: &mut Ensemble, znodes: usize) {
             conn.send(Op::CREATE, &record::create(&format!("/{parent}/{child}"), &[7; 100], 0));
         }
         for _ in 0..=1000 {
-            assert_eq!(conn.receive().header.code, Code::OK, "a znode is made");
+            assert_eq!(conn.receive().header.code, Code::OK, "creating a znode failed");
         }
     }
 }

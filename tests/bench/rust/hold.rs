@@ -45,8 +45,9 @@ impl Libraries {
 
     /// Adds an error for each address whose clients have noticed a disruption since the last call.
     fn add_to(&mut self, noticed: &mut [Noticed]) {
-        writeln!(self.0.stdin.as_ref().expect("a pipe")).expect("held.py runs");
-        let mut lines = BufReader::new(self.0.stdout.as_mut().expect("a pipe")).lines();
+        writeln!(self.0.stdin.as_ref().expect("the stream is piped")).expect("held.py runs");
+        let mut lines =
+            BufReader::new(self.0.stdout.as_mut().expect("the stream is piped")).lines();
         let line = lines.next().and_then(Result::ok).expect("held.py answers");
         for (observed, word) in noticed.iter_mut().zip(line.split(' ')) {
             if word != "quiet" {

@@ -68,7 +68,9 @@ impl Link {
         let mut frame = [0; 64];
         let length = self.stream.read(&mut self.socket, &mut frame)?;
         let body = frame.get(4..length).ok_or(ErrorKind::UnexpectedEof)?;
-        self.session = Some(ConnectResponse::decode(&mut Reader::new(body)).expect("an answer"));
+        self.session = Some(
+            ConnectResponse::decode(&mut Reader::new(body)).expect("the handshake reply is valid"),
+        );
         Ok(())
     }
 }
@@ -84,12 +86,15 @@ impl Clients {
     fn dial(&mut self, request: &ConnectRequest<'_>, poll: &Poll, index: usize) -> Link {
         // Use a new server name each time to prevent TLS session resumption.
         self.dialed += 1;
-        let mut stream = self.tls.open(&format!("name{}", self.dialed)).expect("a name");
-        let mut socket =
-            TcpStream::connect(self.address).expect("a descriptor for each client; see ulimit -Hn");
-        socket.set_nodelay(true).expect("a socket has options");
+        let mut stream =
+            self.tls.open(&format!("name{}", self.dialed)).expect("the server name is valid");
+        let mut socket = TcpStream::connect(self.address)
+            .expect("each client needs a file descriptor; check ulimit -Hn");
+        socket.set_nodelay(true).expect("the socket option is supported");
         let interest = Interest::READABLE | Interest::WRITABLE;
-        poll.registry().register(&mut socket, Token(index), interest).expect("a new socket");
+        poll.registry()
+            .register(&mut socket, Token(index), interest)
+            .expect("a new socket can be registered");
         // Any data that cannot be written yet is sent after the socket's first poll event.
         let _ = stream.flush(&mut socket);
 
@@ -100,7 +105,7 @@ impl Clients {
 
     /// Connects one client per request, all at once, and waits for the replies.
     fn connect(&mut self, requests: &[ConnectRequest<'_>]) -> Vec<Link> {
-        let mut poll = Poll::new().expect("a poll");
+        let mut poll = Poll::new().expect("polling is available");
         let mut events = Events::with_capacity(256);
         let dial = |(index, request)| self.dial(request, &poll, index);
         let mut links: Vec<Link> = requests.iter().enumerate().map(dial).collect();
@@ -108,8 +113,11 @@ impl Clients {
         let started = Instant::now();
         let mut missing = links.len();
         while missing > 0 {
-            assert!(started.elapsed() < LIMIT, "{missing} clients have no answer");
-            poll.poll(&mut events, Some(Duration::from_secs(1))).expect("a poll");
+            assert!(
+                started.elapsed() < LIMIT,
+                "{missing} clients received no handshake reply in time"
+            );
+            poll.poll(&mut events, Some(Duration::from_secs(1))).expect("polling is available");
             for Token(index) in events.iter().map(mio::event::Event::token) {
                 if links[index].session.is_some() {
                     continue;
@@ -132,7 +140,8 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
     let (options, address) = files.secure(Options::new(Kind::Ours));
     let server = Server::start(options.line(&format!("maxSessionTimeout={timeout_ms}")));
     let tls = Settings { names: Names::Unchecked, ..settings(&files.ca, Some(&files.client)) };
-    let mut load = Clients { address, tls: Client::new(&tls).expect("good files"), dialed: 0 };
+    let mut load =
+        Clients { address, tls: Client::new(&tls).expect("the TLS settings are valid"), dialed: 0 };
 
     // The first handshakes bring the server's code and threads into memory.
     let requests: Vec<_> = (0..clients).map(|_| new_session(timeout_ms)).collect();
@@ -166,7 +175,7 @@ pub fn run(clients: usize, timeout_ms: i32) -> Report {
         took,
         expired: resumed.filter(|(new, old)| new.session_id != old.session_id).count(),
         retries: load.dialed - dialed - clients,
-        reads: reading.join().expect("the other client is served all the time"),
+        reads: reading.join().expect("the reader is served throughout the burst"),
     }
 }
 
@@ -186,10 +195,13 @@ fn read_until(mut conn: Conn, stopped: &Receiver<()>) -> Vec<Duration> {
 
 /// Returns the resident memory of a server in bytes.
 pub(crate) fn resident_bytes(server: &Server) -> usize {
-    let status =
-        std::fs::read_to_string(format!("/proc/{}/status", server.pid())).expect("it runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("Linux has it");
-    line.trim_end_matches("kB").trim().parse::<usize>().expect("a number") * 1024
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()))
+        .expect("the server is running");
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))
+        .expect("/proc reports the field");
+    line.trim_end_matches("kB").trim().parse::<usize>().expect("the value is a number") * 1024
 }
 
 /// Runs `zk-test reconnect [CLIENTS]`, which measures the `$ZK_AGENT_BIN` server with 10,000 TLS

@@ -121,7 +121,7 @@ fn cost(server: &Server, op: Op, count: usize, record: impl FnMut(usize) -> Vec<
 fn wait_until(activity: &str, pause: Duration, mut done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !done() {
-        assert!(started.elapsed() < LIMIT, "{activity} takes longer than {LIMIT:?}");
+        assert!(started.elapsed() < LIMIT, "{activity} took longer than {LIMIT:?}");
         std::thread::sleep(pause);
     }
 }
@@ -171,8 +171,8 @@ fn restart(server: &mut Server, line: &str) -> Duration {
     server.configure(line);
     let started = Instant::now();
     server.respawn();
-    wait_until("a start", Duration::from_millis(1), || {
-        assert!(server.runs(), "the server has ended:\n{}", server.output());
+    wait_until("startup", Duration::from_millis(1), || {
+        assert!(server.runs(), "the server has exited:\n{}", server.output());
         four_letter::try_ask(server.address(), "srvr").is_some_and(|text| text.contains("Mode: "))
     });
     started.elapsed()
@@ -234,7 +234,9 @@ pub fn new_learner(znodes: usize) -> Waits {
     fill(ensemble.address(leader), znodes);
     waits_during(ensemble.address(leader), || {
         ensemble.servers[learner].respawn();
-        wait_until("a catch-up", Duration::from_millis(20), || ensemble.mode(learner).is_some());
+        wait_until("synchronizing the learner", Duration::from_millis(20), || {
+            ensemble.mode(learner).is_some()
+        });
     })
 }
 

@@ -40,20 +40,21 @@ impl Write for Line {
 
 /// Generates an ECDSA P-256 key. rcgen defaults to P-384, which is ten times slower in ring.
 fn key_pair() -> KeyPair {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("random numbers")
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("the system provides random numbers")
 }
 
 /// Returns TLS settings that both the client and the server can use.
 fn settings() -> Settings {
-    let mut params = CertificateParams::new(Vec::new()).expect("no names");
+    let mut params = CertificateParams::new(Vec::new()).expect("an empty name list is valid");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = key_pair();
-    let ca = params.self_signed(&key).expect("a good key").der().clone();
+    let ca = params.self_signed(&key).expect("the generated key can sign").der().clone();
     let issuer = Issuer::new(params, key);
 
-    let params = CertificateParams::new(vec!["localhost".to_owned()]).expect("a host name");
+    let params = CertificateParams::new(vec!["localhost".to_owned()])
+        .expect("localhost is a valid host name");
     let key = key_pair();
-    let certificate = params.signed_by(&key, &issuer).expect("a good key");
+    let certificate = params.signed_by(&key, &issuer).expect("the generated key can sign");
     Settings {
         chain: vec![certificate.der().clone()],
         key: Some(PrivateKeyDer::Pkcs8(key.serialize_der().into())),
@@ -74,7 +75,7 @@ fn turn(stream: &mut TlsStream, from: &mut Line, to: &mut Line, buffer: &mut [u8
             Err(error) => panic!("{error}"),
         }
     }
-    stream.flush(to).expect("a vector takes everything");
+    stream.flush(to).expect("writing to memory cannot fail");
     count
 }
 
@@ -86,7 +87,7 @@ fn connect(
 ) -> (TlsStream, TlsStream, Duration) {
     let mut up = Line::default();
     let mut down = Line::default();
-    let mut client = client.open("localhost").expect("a host name");
+    let mut client = client.open("localhost").expect("localhost is a valid host name");
     let mut spent = Duration::ZERO;
     let started = Instant::now();
     let mut server = server.open();
@@ -118,11 +119,11 @@ fn requests(
     let mut spent = Duration::ZERO;
     for _ in 0..REQUESTS / per_turn {
         for _ in 0..per_turn {
-            client.write(&mut up, &[1; 40]).expect("a vector takes everything");
+            client.write(&mut up, &[1; 40]).expect("writing to memory cannot fail");
         }
         let started = Instant::now();
         let count = turn(server, &mut up, &mut down, buffer);
-        server.write(&mut down, &replies).expect("a vector takes everything");
+        server.write(&mut down, &replies).expect("writing to memory cannot fail");
         spent += started.elapsed();
         assert_eq!(count, 40 * per_turn as usize);
         assert_eq!(turn(client, &mut down, &mut up, buffer), replies.len());
@@ -136,17 +137,17 @@ pub fn main() -> ExitCode {
     let mut idle = Vec::with_capacity(2 * IDLE);
     for protocol in ["TLSv1.3", "TLSv1.2"] {
         let mut settings = settings();
-        settings.protocols = Protocols::parse(protocol).expect("a known protocol").0;
-        let server = Server::new(&settings).expect("good settings");
+        settings.protocols = Protocols::parse(protocol).expect("the protocol name is valid").0;
+        let server = Server::new(&settings).expect("the TLS settings are valid");
 
         let mut full = Duration::ZERO;
         for _ in 0..HANDSHAKES {
             // A new client has no TLS session to resume.
-            let client = Client::new(&settings).expect("good settings");
+            let client = Client::new(&settings).expect("the TLS settings are valid");
             full += connect(&client, &server, &mut buffer).2;
         }
 
-        let client = Client::new(&settings).expect("good settings");
+        let client = Client::new(&settings).expect("the TLS settings are valid");
         connect(&client, &server, &mut buffer);
         let mut resumed = Duration::ZERO;
         for _ in 0..HANDSHAKES {
@@ -157,7 +158,7 @@ pub fn main() -> ExitCode {
 
         let before = resident_bytes();
         for _ in 0..IDLE {
-            let client = Client::new(&settings).expect("good settings");
+            let client = Client::new(&settings).expect("the TLS settings are valid");
             idle.push(connect(&client, &server, &mut buffer).1);
         }
         let idle_bytes = (resident_bytes() - before) / IDLE;

@@ -136,7 +136,8 @@ impl Client {
             (Some(Task::Join), LAST_XID) => self.watches = [true; 3],
             (Some(Task::Return), xid::SET_WATCHES) => {}
             (Some(Task::Check), LAST_XID) if reply.header.code == Code::OK => {
-                let stat = Stat::decode(&mut Reader::new(&reply.record)).expect("a stat");
+                let stat = Stat::decode(&mut Reader::new(&reply.record))
+                    .expect("a setData reply contains a stat");
                 let session = self.session.as_ref().map(|session| session.session_id);
                 self.has_ephemeral = Some(stat.ephemeral_owner) == session;
             }
@@ -152,7 +153,8 @@ impl Client {
     }
 
     fn on_handshake(&mut self, body: &[u8], out: &mut Vec<u8>) {
-        let response = ConnectResponse::decode(&mut Reader::new(body)).expect("a ConnectResponse");
+        let response =
+            ConnectResponse::decode(&mut Reader::new(body)).expect("the handshake reply is valid");
         if response.session_id == 0 {
             // The reply to closeSession may have been lost with its connection.
             self.has_ended = true;

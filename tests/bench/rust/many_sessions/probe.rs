@@ -31,7 +31,7 @@ impl Probe {
 
     pub fn finish(self) -> Vec<Sample> {
         drop(self.stop);
-        self.thread.join().expect("the probe gets its replies")
+        self.thread.join().expect("the probe thread does not panic")
     }
 }
 
@@ -55,7 +55,7 @@ fn repeat(servers: [SocketAddr; 2], op: Op, record: &[u8], stopped: &Receiver<()
         conn.send(op, record);
         match conn.receive_or_end() {
             Some(reply) if reply.header.code == Code::OK => samples.push((sent, sent.elapsed())),
-            Some(reply) => panic!("the probe's {op:?} has failed: {:?}", reply.header.code),
+            Some(reply) => panic!("the probe's {op:?} request failed: {:?}", reply.header.code),
             None => open = None,
         }
     }

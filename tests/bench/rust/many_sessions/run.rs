@@ -102,7 +102,7 @@ impl Workers {
             let mut child = child.expect("nice runs");
             let output = child.stdout.take();
             let (lines, printed) = mpsc::channel();
-            let output = BufReader::new(output.expect("it is a pipe")).lines();
+            let output = BufReader::new(output.expect("the stream is piped")).lines();
             std::thread::spawn(|| {
                 output.map_while(Result::ok).try_for_each(move |line| lines.send(line))
             });
@@ -114,8 +114,8 @@ impl Workers {
     /// Sends a command to every worker and waits until all have started on it.
     fn order(&mut self, order: &str) {
         for (child, _) in &mut self.0 {
-            let input = child.stdin.as_mut().expect("it is a pipe");
-            writeln!(input, "{order}").expect("a process of the load reads");
+            let input = child.stdin.as_mut().expect("the stream is piped");
+            writeln!(input, "{order}").expect("the worker reads its input");
         }
         self.wait("begun");
     }
@@ -124,10 +124,11 @@ impl Workers {
     fn wait(&self, word: &str) -> [usize; 3] {
         let mut sums = [0; 3];
         for (_, printed) in &self.0 {
-            let line = printed.recv_timeout(LIMIT).expect("a process of the load answers in time");
-            let numbers = line.strip_prefix(word).expect("it answers in order").split_whitespace();
+            let line = printed.recv_timeout(LIMIT).expect("the worker responds in time");
+            let numbers =
+                line.strip_prefix(word).expect("the worker responds in order").split_whitespace();
             for (sum, number) in sums.iter_mut().zip(numbers) {
-                *sum += number.parse::<usize>().expect("a count");
+                *sum += number.parse::<usize>().expect("the worker prints numeric counts");
             }
         }
         sums
@@ -210,7 +211,7 @@ impl Run {
             let started = Instant::now();
             while conn.stat(MEMBERS).num_children > 0 {
                 let limit = LIMIT + Duration::from_millis(plan.timeout_ms as u64);
-                assert!(started.elapsed() < limit, "ephemerals outlive their sessions");
+                assert!(started.elapsed() < limit, "ephemeral znodes outlived their sessions");
                 std::thread::sleep(Duration::from_millis(10));
             }
         });
@@ -299,6 +300,7 @@ fn loop_time(server: &mut Server) -> Option<Duration> {
 fn status_bytes(server: &Server, label: &str) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()));
     let status = status.expect("the server runs");
-    let line = status.lines().find_map(|line| line.strip_prefix(label)).expect("Linux has it");
-    line.trim_end_matches("kB").trim().parse::<usize>().expect("a number") * 1024
+    let line =
+        status.lines().find_map(|line| line.strip_prefix(label)).expect("/proc reports the field");
+    line.trim_end_matches("kB").trim().parse::<usize>().expect("the value is a number") * 1024
 }

@@ -60,7 +60,7 @@ struct Worker {
 pub fn run(arguments: &[String]) {
     zk_agent::sys::limits::raise_open_files();
     let [first, count, timeout_ms] =
-        [0, 1, 2].map(|index| arguments[index].parse().expect("a number"));
+        [0, 1, 2].map(|index| arguments[index].parse().expect("the value is a number"));
     let started = Instant::now();
     let (command_sender, commands) = mpsc::channel();
     std::thread::spawn(move || {
@@ -70,8 +70,11 @@ pub fn run(arguments: &[String]) {
     let mut worker = Worker {
         first,
         timeout_ms: timeout_ms as i32,
-        servers: arguments[3..].iter().map(|text| text.parse().expect("an address")).collect(),
-        poll: Poll::new().expect("a poll"),
+        servers: arguments[3..]
+            .iter()
+            .map(|text| text.parse().expect("a server address is valid"))
+            .collect(),
+        poll: Poll::new().expect("polling is available"),
         clients: (first..first + count).map(Client::new).collect(),
         links: (0..count).map(|_| None).collect(),
         waiting: (0..count).map(|index| (started, index)).collect(),
@@ -115,13 +118,16 @@ impl Worker {
         let mut killed_address = None;
         let task = match command.split_once(' ').unwrap_or((command, "")) {
             ("return", killed) => {
-                killed_address =
-                    Some(self.servers.remove(killed.parse().expect("a server's number")).into());
+                killed_address = Some(
+                    self.servers
+                        .remove(killed.parse().expect("the server index is a number"))
+                        .into(),
+                );
                 Task::Return
             }
             ("check", _) => Task::Check,
             ("close", _) => Task::Close,
-            _ => panic!("{command:?} is no order"),
+            _ => panic!("unknown command {command:?}"),
         };
 
         for index in 0..self.clients.len() {
@@ -177,7 +183,7 @@ impl Worker {
             self.poll
                 .registry()
                 .register(&mut socket, Token(index), interest)
-                .expect("a new socket");
+                .expect("a new socket can be registered");
             let output = self.clients[index].handshake(self.timeout_ms);
             self.links[index] = Some(Link { socket, input: Vec::new(), output });
             self.dialing += 1;
@@ -244,14 +250,15 @@ impl Link {
 
 /// Starts connecting from the `source` address. Returns `None` if that fails immediately.
 fn connect(source: Ipv4Addr, server: SocketAddrV4) -> Option<TcpStream> {
-    assert!(server.ip().is_loopback(), "the load stays on loopback: {server}");
+    assert!(server.ip().is_loopback(), "the server must be on loopback: {server}");
     let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
     let fd = socket::socket(AddressFamily::Inet, SockType::Stream, flags, None);
-    let fd = fd.expect("a descriptor for each client; see ulimit -Hn");
+    let fd = fd.expect("each client needs a file descriptor; check ulimit -Hn");
     // Let `connect` choose the port. A port that `bind` chooses is unavailable to every other
     // `connect` on the host, so this many clients would exhaust the ephemeral ports.
-    socket::setsockopt(&fd, sockopt::IpBindAddressNoPort, &true).expect("a socket has options");
-    socket::setsockopt(&fd, sockopt::TcpNoDelay, &true).expect("a socket has options");
+    socket::setsockopt(&fd, sockopt::IpBindAddressNoPort, &true)
+        .expect("the socket option is supported");
+    socket::setsockopt(&fd, sockopt::TcpNoDelay, &true).expect("the socket option is supported");
     let source = SockaddrIn::from(SocketAddrV4::new(source, 0));
     socket::bind(fd.as_raw_fd(), &source).expect("all of 127.0.0.0/8 is local");
     let result = socket::connect(fd.as_raw_fd(), &SockaddrIn::from(server));
