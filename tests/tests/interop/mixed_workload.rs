@@ -8,7 +8,7 @@
 //! path, data, stat and ACL; then the leader is killed. `MIXED_S` and `MIXED_SEED` make it longer and
 //! another one.
 //!
-//! Long runs meet two faults of 3.9.5 after its restarts, which `agent/core/README.md` describes. Both are printed, and
+//! Long runs meet two faults of 3.9.5 after its restarts, which `agent/core/docs/zookeeper.md` describes. Both are printed, and
 //! excused for Apache members only.
 
 use std::net::{SocketAddr, TcpStream};
