@@ -91,7 +91,7 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
         Ok(()) => match config {
             Some(config) if container::restarts() => {
                 let error = container::execute_again(&config);
-                logging::say(&format!("cannot start again: {error}"));
+                logging::say(&format!("cannot restart: {error}"));
                 ExitCode::FAILURE
             }
             _ => ExitCode::SUCCESS,

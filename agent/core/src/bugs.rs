@@ -196,7 +196,7 @@ pub const ALL: &[(Bug, &str, &str)] = &[
         "minority-leader-waits",
         "a leader without a quorum waits until initLimit expires",
     ),
-    (Bug::RepairEndsEarly, "repair-ends-early", "a repair ends without an acknowledged txn"),
+    (Bug::RepairEndsEarly, "repair-ends-early", "a repair loses an acknowledged transaction"),
     (Bug::OutvotedFilesRemoved, "outvoted-files-removed", "a repair keeps no copy of the files"),
     (Bug::ClosedSentAgain, "closed-sent-again", "the writes of a closed connection are sent again"),
     (

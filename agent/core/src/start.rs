@@ -155,7 +155,7 @@ impl Stored {
             return Err("its data comes from a standalone server");
         }
         if provenance.repair.is_none() && provenance.was_repaired_lately(wall_ms) {
-            return Err("it has done so within 24 hours");
+            return Err("it has already done so in the last 24 hours");
         }
 
         let phase = match provenance.repair {

@@ -282,7 +282,7 @@ fn write_table(list: &List, out: &mut dyn Write) -> io::Result<()> {
     if list.unlisted_sessions > 0 {
         writeln!(
             out,
-            "the log does not name the ephemerals of {} ended sessions",
+            "the log does not list the ephemeral znodes of {} closed sessions",
             list.unlisted_sessions
         )?;
     }

@@ -75,7 +75,7 @@ impl fmt::Display for AdoptError {
         match self {
             Self::ReceiveSockets(error) => write!(f, "cannot receive the sockets: {error}"),
             Self::NoUniqueState => {
-                f.write_str("the service manager passes no state file, or more than one")
+                f.write_str("the service manager passed no state file, or more than one")
             }
             Self::ReadState(error) => write!(f, "cannot read the state file: {error}"),
             Self::StateTooLarge { bytes } => {

@@ -27,7 +27,7 @@ impl Server {
             self.step(Event::SnapshotWanted);
         }
         if self.core.replica.writes_snapshot() {
-            log::info!("{SNAPSHOT_BEFORE_STOP} (it shortens the next start)");
+            log::info!("{SNAPSHOT_BEFORE_STOP} (to speed up the next startup)");
         }
         self.disk.preload();
     }

@@ -91,8 +91,8 @@ pub fn tree_warning(core: &Replica) -> Option<String> {
     }
     let percent = core.tree().weight() * 100 / core.config().tree_bytes_max.max(1);
     Some(format!(
-        "the tree takes {percent} % of its share of the memory, and writes that grow it beyond \
-         that share are refused; delete znodes, or raise the memory limit"
+        "the tree uses {percent} % of its memory budget, and writes that would exceed the budget \
+         are refused; delete znodes, or raise the memory limit"
     ))
 }
 

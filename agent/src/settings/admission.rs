@@ -46,7 +46,7 @@ impl Admission {
             format!("{} {}", settings.client_address, settings.client_kind == PortKind::Secure);
         hashes.insert("the client port".to_owned(), hash(0, port.as_bytes()));
         if let Some(sasl) = &settings.sasl {
-            let name = "the mechanism of SASL, or the principal, keytab or realm of Kerberos";
+            let name = "the SASL mechanism, or the Kerberos principal, keytab or realm";
             hashes.insert(name.to_owned(), sasl.kerberos_hash.unwrap_or(1));
         }
         Admission {

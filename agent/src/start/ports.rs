@@ -58,8 +58,8 @@ pub(super) fn open_ports(
 pub(super) fn explain(key: &str, address: SocketAddr, error: &Error) -> String {
     match error.kind() {
         ErrorKind::AddrInUse => format!(
-            "the port is in use (ss -ltnp shows by which program); stop that program, or set \
-             another {key}"
+            "the port is in use (ss -ltnp shows which program is using it); stop that program, or \
+             set another {key}"
         ),
         ErrorKind::PermissionDenied if address.port() < 1024 => {
             format!("ports below 1024 need root or a socket unit; set a higher {key}")

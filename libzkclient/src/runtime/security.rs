@@ -313,7 +313,7 @@ impl Security {
     pub fn refusal(&self) -> String {
         match &self.sasl {
             Some(SaslMechanism::Digest { user, .. }) => {
-                format!("the server refuses user {user:?}; check the name and the password")
+                format!("the server rejected user {user:?}; check the name and the password")
             }
             _ => "the server rejected the Kerberos ticket; see its log for the reason".to_owned(),
         }

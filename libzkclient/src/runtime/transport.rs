@@ -155,7 +155,7 @@ impl Transport {
 /// The error for a plaintext server, which mistakes the TLS ClientHello for an oversized frame and
 /// closes the connection.
 const NO_HANDSHAKE: &str = "the server closed the connection during the TLS handshake; connect \
-                            to its port for TLS (secureClientPort), or disable TLS";
+                            to its TLS port (secureClientPort), or disable TLS";
 
 /// Advances the TLS handshake, and explains the failure if the server does not use TLS.
 fn shake_hands(tls: &mut TlsStream, socket: &mut (impl Read + Write)) -> io::Result<bool> {

@@ -76,7 +76,7 @@ fn start(process: u32) -> Result<WorkerThreads> {
                 Ok(false) => break,
                 // Polling fails only because of a library bug or a closed descriptor.
                 Err(error) => {
-                    log::error!("reactor: the poll has failed, all handles stop: {error}");
+                    log::error!("reactor: polling failed, so all handles are stopping: {error}");
                     break;
                 }
             }

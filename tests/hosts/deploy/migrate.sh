@@ -66,7 +66,7 @@ on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "a dry run ha
 # --- a step that fails is undone
 on sh -c 'mv /usr/bin/zk-agent /usr/bin/zk-agent.good; printf "#!/bin/sh\n[ \$1 != verify ] && exec /usr/bin/zk-agent.good \"\$@\"\necho broken >&2; exit 1\n" > /usr/bin/zk-agent; chmod +x /usr/bin/zk-agent'
 ! migrate from-zookeeper --yes > "$work/failed" 2>&1 || fail "a copy that is no good was taken"
-grep -q 'everything is as it was before' "$work/failed" || fail "$(cat "$work/failed")"
+grep -q 'all changes were reverted' "$work/failed" || fail "$(cat "$work/failed")"
 on mv /usr/bin/zk-agent.good /usr/bin/zk-agent
 wait_for on zkctl health || fail "Debian's server did not come back"
 [ "$(on zkctl get /before)" = x ] && on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "it is another one"

@@ -306,7 +306,7 @@ disks_hang() {
     before=$(property "$leader" MainPID)
     on h1 timeout 3 zkctl -s "$(host_address "$leader"):2181" --timeout 2 create /nobody-waits || true
     check "a leader whose disk hangs gives up" \
-        wait_for says 'waits for the disk of this server' journal "$leader"
+        wait_for says "waiting for this server's disk" journal "$leader"
     servers=${servers//$(host_address "$leader"):2181,/}
     servers=${servers/,$(host_address "$leader"):2181/}
     check "another one leads" on h1 zkctl -s "$servers" --timeout "$DEADLINE_S" create /after-it

@@ -40,7 +40,7 @@ fn each_connection_authenticates_before_requests() {
     let error = Client::connect(settings(&server, "wrong")).unwrap_err();
     assert!(matches!(error, Error::NoSession { code: Code::AUTH_FAILED, .. }), "{error}");
     let text = error.to_string();
-    assert!(text.contains("refuses user \"bob\"") && !text.contains("wrong"), "{text}");
+    assert!(text.contains("rejected user \"bob\"") && !text.contains("wrong"), "{text}");
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn print_contenders(ctx: &mut Context<'_>, conn: &Conn, root: &str) -> Result<()
         listed => lock_queue(listed?.0),
     };
     if queue.is_empty() {
-        return Err(Failure::new(exit::NO, format!("lock {root}: nobody holds it")));
+        return Err(Failure::new(exit::NO, format!("lock {root}: the lock is not held")));
     }
     if mixes_kazoo_with_others(&queue) {
         remark(

@@ -106,7 +106,11 @@ impl Verdict {
             VerdictBasis::Standalone => format!("{standalone} clients wait until it is back"),
             VerdictBasis::StayingVoters { is_weighted, is_quorum } => {
                 let weights = if *is_weighted { ", by groups and weights" } else { "" };
-                let quorum = if *is_quorum { "" } else { ", which is no quorum" };
+                let quorum = match audience {
+                    _ if *is_quorum => "",
+                    ReasonAudience::Scripts => ", which is no quorum",
+                    ReasonAudience::People => ", which is not a quorum",
+                };
                 format!("{} of {} voters {stay}{weights}{quorum}", self.staying.len(), self.voters)
             }
             VerdictBasis::Other(reason) => reason.clone(),

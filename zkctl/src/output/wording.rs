@@ -52,7 +52,12 @@ pub fn for_people<'a>(columns: &[&'a str], rows: &mut [Vec<Value>]) -> Vec<&'a s
             ("state", Some("well")) => "ok",
             ("role", Some("participant")) => "yes",
             ("role", Some("observer")) => "no",
-            ("mode" | "remark", Some("does not serve")) => "runs, waits for a quorum",
+            ("mode" | "remark", Some("does not serve")) => "running, waiting for a quorum",
+            ("remark", Some("it runs and does not serve: it has no quorum")) => {
+                "running but not serving: it has no quorum"
+            }
+            ("remark", Some("it does not say its mode")) => "it does not report its role",
+            ("mode", Some("unknown: no address for clients")) => "unknown: no client address",
             ("last_op", Some(abbreviation)) => operation(abbreviation),
             _ => continue,
         };

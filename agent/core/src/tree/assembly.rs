@@ -70,10 +70,10 @@ pub enum AssemblyError {
 impl fmt::Display for AssemblyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Decode(error) => write!(f, "cannot decode a snapshot piece: {error}"),
-            Self::EmptyPiece => f.write_str("the snapshot contains an empty piece"),
-            Self::PieceOutOfOrder(tag) => write!(f, "snapshot piece {tag:?} is out of order"),
-            Self::UnknownPiece(tag) => write!(f, "unknown snapshot piece {tag:?}"),
+            Self::Decode(error) => write!(f, "cannot decode a snapshot block: {error}"),
+            Self::EmptyPiece => f.write_str("the snapshot contains an empty block"),
+            Self::PieceOutOfOrder(tag) => write!(f, "snapshot block {tag:?} is out of order"),
+            Self::UnknownPiece(tag) => write!(f, "unknown snapshot block {tag:?}"),
             Self::UnsupportedFormat(format) => write!(
                 f,
                 "unsupported snapshot format {format}; this release reads format {FORMAT}"

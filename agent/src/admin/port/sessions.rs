@@ -161,8 +161,9 @@ pub fn whoami(shared: &Shared, caller: &Caller) -> Outcome<Json> {
 
     let is_restricted = shared.config.sasl.is_some() && !admits_sasl_user(shared, ids);
     let hint = (is_restricted && is_known == Some(false)).then_some(
-        "The password is wrong or is not enough. On this server, a SASL user must also \
-         present a client certificate or connect as a trusted local user, such as root.",
+        "The password is wrong, or a password alone is not sufficient. On this server, a SASL \
+         user must also present a client certificate or connect as a trusted local user, such as \
+         root.",
     );
 
     let ids = ids.iter().filter(|id| id.scheme() != "super");

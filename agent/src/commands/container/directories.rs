@@ -50,7 +50,7 @@ pub fn choose_one(
                 let reason = format!("${official} is {own}");
                 if stored(&own) == StoredData::None && stored(&other) != StoredData::None {
                     let reason = format!("it holds data, but {reason}");
-                    return Err(refused(&confluent, &other, &reason, "leave one of them out"));
+                    return Err(refused(&confluent, &other, &reason, "remove one of them"));
                 }
                 requested.remark(&confluent, &reason);
                 (format!("{official}_FILE"), own)

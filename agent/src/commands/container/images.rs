@@ -203,8 +203,10 @@ impl Asked {
             check_client_auth(setting, &other)?;
             if other.value != setting.value {
                 let Setting { key, variable, .. } = setting;
-                self.remarks
-                    .push(format!("${variable} overrides the {key} of ${}", other.variable));
+                self.remarks.push(format!(
+                    "${variable} overrides the {key} setting in ${}",
+                    other.variable
+                ));
             }
         }
         self.settings.push(setting.clone());
@@ -240,7 +242,7 @@ impl Asked {
                 check_client_auth(other, &setting)?;
                 let reason = format!("${} sets {key} to a different value", other.variable);
                 if is_indispensable(key, value) {
-                    return Err(refused(variable, "", &reason, "leave one of them out"));
+                    return Err(refused(variable, "", &reason, "remove one of them"));
                 }
                 self.remark(variable, &reason);
                 return Ok(());
@@ -359,7 +361,7 @@ fn check_client_auth(applied: &Setting, ignored: &Setting) -> Result<(), String>
         && strictness(&ignored.value) > strictness(&applied.value)
     {
         let reason = format!("${} gives {} a stricter value", ignored.variable, ignored.key);
-        return Err(refused(&applied.variable, "", &reason, "leave one of them out"));
+        return Err(refused(&applied.variable, "", &reason, "remove one of them"));
     }
     Ok(())
 }

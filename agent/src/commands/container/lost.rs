@@ -25,7 +25,7 @@ pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
         && !secure::is_on(&requested.variables, secure::SASL)?
         && !applied.requires_login()
     {
-        let remedy = format!("set ${}=yes and configure users, or leave it out", secure::SASL);
+        let remedy = format!("set ${}=yes and configure users, or unset it", secure::SASL);
         return Err(refused(
             variable,
             "",

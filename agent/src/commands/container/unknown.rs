@@ -61,7 +61,7 @@ pub fn check(requested: &Asked, applied: &AppliedSettings, is_mounted: bool) -> 
         } else {
             continue;
         };
-        return Err(refused(name, "", &reason, &format!("{remedy}, or leave it out")));
+        return Err(refused(name, "", &reason, &format!("{remedy}, or unset it")));
     }
     Ok(())
 }

@@ -170,8 +170,8 @@ fn log_cache_fallback(error: &io::Error) {
     static LOGGED: Once = Once::new();
     LOGGED.call_once(|| {
         log::info!(
-            "disk: the log is written through the page cache, each write synced, because direct \
-             writes are refused error=\"{error}\""
+            "disk: the log is written through the page cache and synced after each write, because \
+             direct I/O is not supported error=\"{error}\""
         );
     });
 }

@@ -53,7 +53,7 @@ pub fn load(
     if let Some(first) = without_acl.first() {
         log::error!(
             "disk: acl_missing znodes={} first={first:?} (their ACLs are missing from ZooKeeper's \
-             snapshot and log, so only the super user can access them; set a new ACL on each)",
+             snapshot and log, so only the superuser can access them; set a new ACL on each)",
             without_acl.len()
         );
     }

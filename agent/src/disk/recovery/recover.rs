@@ -93,13 +93,15 @@ pub fn recover(dir: &mut DataDir, replay: &mut dyn Replay) -> Result<Recovery> {
     if let Some(cut) = cut {
         if last > cut {
             return Err(DiskError::History {
-                detail: format!("the log cannot be cut to {cut}: the oldest state is {last}"),
+                detail: format!("the log cannot be truncated to {cut}: the oldest state is {last}"),
                 remedy: "move the data directory away so that the server fetches its data from \
                          the leader"
                     .into(),
             });
         }
-        notes.push(format!("the log is cut to {cut} as the leader ordered, it ends at {last}"));
+        notes.push(format!(
+            "the log was truncated to {cut} at the leader's request and now ends at {last}"
+        ));
     }
     let epochs = proven_epochs(dir, last, stored.unwrap_or(epochs), &mut notes)?;
 
@@ -246,7 +248,7 @@ fn load_newest(
     }
     if let Some(path) = damaged {
         notes.push(format!(
-            "none of {} snapshots can be read, the newest being {}",
+            "none of {} snapshots can be read; the newest is {}",
             snapshots.len(),
             path.display()
         ));
@@ -291,8 +293,8 @@ fn load_initial_state(
     if imported.is_some() || !has_own_data {
         if let Some(summary) = import(&dir.apache_data, &dir.apache_logs, replay)? {
             notes.push(format!(
-                "read the files of an Apache server in {} snapshot={} txns={} last={}; they stay \
-                 as they are",
+                "imported ZooKeeper's files from {} snapshot={} txns={} last={}; the originals \
+                 are unchanged",
                 dir.apache_data.display(),
                 summary.snapshot.unwrap_or(Zxid::ZERO),
                 summary.txns,
@@ -436,7 +438,7 @@ fn prepare_log(
                     Some(_) => "the rest of the log has been wiped",
                 };
                 notes.push(format!(
-                    "{} ends at offset {} with txn {last}; {what} records={}",
+                    "{} ends at offset {} with transaction {last}; {what} records={}",
                     path.display(),
                     end.offset,
                     end.dropped
@@ -507,7 +509,7 @@ fn proven_epochs(
     })?;
     if saved != Epochs::default() && saved != epochs {
         notes.push(format!(
-            "epochs raised from accepted={} current={} to accepted={} current={} by the log",
+            "epochs raised from accepted={} current={} to accepted={} current={} to match the log",
             saved.accepted, saved.current, epochs.accepted, epochs.current
         ));
     }

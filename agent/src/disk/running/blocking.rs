@@ -109,7 +109,10 @@ impl Disk {
                 // Do not suggest `log --cut` to a member, which would lose transactions that it has
                 // acknowledged.
                 if error.is_damage() && self.config.ensemble.is_some() {
-                    self.fail(error.cause() + "; the next start repairs this member if possible");
+                    self.fail(
+                        error.cause()
+                            + "; this member will try to repair itself at the next startup",
+                    );
                 } else {
                     self.fail(error.to_string());
                 }

@@ -96,7 +96,7 @@ impl SnapshotFile {
     /// # Panics
     /// Panics if the piece is larger than [`PIECE_BYTES_MAX`].
     pub fn piece(&mut self, raw: &[u8]) -> io::Result<()> {
-        assert!(raw.len() <= PIECE_BYTES_MAX, "a piece of {} bytes is too large", raw.len());
+        assert!(raw.len() <= PIECE_BYTES_MAX, "a block of {} bytes is too large", raw.len());
         if raw.is_empty() {
             return Ok(());
         }
@@ -344,12 +344,12 @@ impl<'a> SnapshotReader<'a> {
             return Ok(Some(body));
         }
         if raw as usize > PIECE_BYTES_MAX {
-            return Err(corrupt(format!("a piece of {raw} bytes exceeds the size limit")));
+            return Err(corrupt(format!("a block of {raw} bytes exceeds the size limit")));
         }
         self.unpacked.resize(raw as usize, 0);
         match snap::raw::Decoder::new().decompress(body, &mut self.unpacked) {
             Ok(bytes) if bytes == raw as usize => Ok(Some(&self.unpacked)),
-            _ => Err(corrupt("the piece cannot be decompressed".to_owned())),
+            _ => Err(corrupt("the block cannot be decompressed".to_owned())),
         }
     }
 }

@@ -73,7 +73,8 @@ pub const NO_TLS: [u8; 7] = [0x15, 3, 1, 0, 2, 2, 70];
 impl fmt::Display for BadLength {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_tls() {
-            return f.write_str("the client speaks TLS to a port without it; use secureClientPort");
+            return f
+                .write_str("the client is using TLS on a plaintext port; use secureClientPort");
         }
         write!(
             f,

@@ -22,8 +22,10 @@ impl Clients {
             Some("the connection uses TLS")
         } else if conn.is_internal {
             Some("the connection belongs to the admin port")
-        } else if conn.pause.is_closing() || conn.place.is_handed_off() {
-            Some("the client has no global session")
+        } else if conn.pause.is_closing() {
+            Some("the connection is closing")
+        } else if conn.place.is_handed_off() {
+            Some("a network thread still owns the connection")
         } else if !conn.framing.is_at_frame() {
             Some("a request is still in progress")
         } else if conn.queue.len() > OUTPUT_SOFT_BYTES {

@@ -274,7 +274,7 @@ impl Parser<'_> {
                     } else {
                         options[index].1 = value;
                         let key = super::shown(&key);
-                        self.warn(position, format!("{key} appears twice; the later one counts"));
+                        self.warn(position, format!("{key} appears twice; the last value applies"));
                     }
                 }
                 Token::Mark(',') => {

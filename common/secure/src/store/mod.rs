@@ -33,8 +33,8 @@ pub use error::{KeyError, StoreError};
 pub const BYTES_MAX: usize = 4 << 20;
 /// The warning for a PKCS#12 trust store that was written by OpenSSL. Every release of
 /// `zkctl migrate` searches for this text, so it must not change.
-pub const UNMARKED: &str = "Java would trust none of its certificates, and they are trusted here; \
-    add those that are meant by keytool -importcert, or use a PEM file";
+pub const UNMARKED: &str = "Java would trust none of its certificates, but they are trusted here; \
+    import the intended certificates with keytool -importcert, or use a PEM file";
 
 /// The maximum number of password hashing rounds per store, which amounts to a few seconds of CPU
 /// time.

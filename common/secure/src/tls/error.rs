@@ -137,7 +137,7 @@ fn incompatible_text(reason: &PeerIncompatible) -> String {
         }
         Reason::NoCipherSuitesInCommon => "cipher suite in common; compare ssl.ciphersuites",
         Reason::NoKxGroupsInCommon | Reason::NamedGroupsExtensionRequired => {
-            "key exchange in common; enable X25519 or secp256r1 on the other side"
+            "key exchange in common; enable X25519 or secp256r1 on the peer"
         }
         reason => {
             return format!(
@@ -162,14 +162,14 @@ fn alert_text(alert: AlertDescription) -> String {
         Alert::CertificateExpired => "the local certificate has expired; replace it",
         Alert::CertificateRevoked => "the local certificate was revoked; replace it",
         Alert::UnknownCA => {
-            "its trust store does not hold the issuer of the local certificate; add it there"
+            "its trust store does not contain the issuer of the local certificate; add it there"
         }
         Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
             "it refuses the local certificate (issuer, dates or usage); its log has the reason"
         }
         // zk-agent also sends this alert when a TLS client connects to its plaintext port.
         Alert::ProtocolVersion => {
-            "no protocol in common; connect to its port for TLS, or enable TLSv1.3 or TLSv1.2 there"
+            "no protocol in common; connect to its TLS port, or enable TLSv1.3 or TLSv1.2 there"
         }
         Alert::HandshakeFailure | Alert::InsufficientSecurity => {
             "no cipher suite in common, or it requires a certificate; compare ssl.ciphersuites, \
@@ -180,7 +180,7 @@ fn alert_text(alert: AlertDescription) -> String {
         _ => "its log has the reason",
     };
     let number = u8::from(alert);
-    format!("the other side ended the connection with alert {number} ({alert:?}): {text}")
+    format!("the peer closed the connection with alert {number} ({alert:?}): {text}")
 }
 
 impl fmt::Display for Error {

@@ -196,7 +196,7 @@ impl<'a> Search<'a> {
                 "is self-signed and not in the trust store; add it there".to_owned()
             }
             [] => format!(
-                "was issued by \"{issuer}\", which the trust store does not hold; add the \
+                "was issued by \"{issuer}\", which is not in the trust store; add the \
                  issuer's certificate or this certificate itself"
             ),
             _ => format!(
@@ -252,8 +252,8 @@ impl<'a> Search<'a> {
             return refuse(path, &"was not signed by the key of its stated issuer; reissue it");
         }
         if !issuer.is_authority(is_trusted) {
-            let text =
-                "may not sign others because it lacks CA:true or keyCertSign; have a CA issue it";
+            let text = "may not sign certificates because it lacks CA:true or keyCertSign; have a \
+                CA issue it";
             return refuse(&extended, &text);
         }
         self.check_revocation(path)

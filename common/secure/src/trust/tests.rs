@@ -82,10 +82,10 @@ fn a_trusted_certificate_that_is_no_ca_vouches_only_for_itself() {
     let bob = issue("bob", 3, false, Some(&ca));
     let forged = issue("root", 4, false, Some(&alice));
     assert_eq!(check(&[&alice], vec![], &[&alice, &ca]), Ok(()));
-    assert!(check(&[&alice], vec![], &[&bob, &ca]).unwrap_err().contains("does not hold"));
+    assert!(check(&[&alice], vec![], &[&bob, &ca]).unwrap_err().contains("which is not in"));
     for trusted in [&alice, &ca] {
         let refusal = check(&[trusted], vec![], &[&forged, &alice]).unwrap_err();
-        assert!(refusal.contains("may not sign others"), "{refusal}");
+        assert!(refusal.contains("may not sign certificates"), "{refusal}");
     }
 }
 

@@ -163,7 +163,7 @@ impl<K: Kind> Inner<K> {
             // not configured. The server still decides what the client may do.
             ClientStep::Refused(reason) if stepped.was_null => {
                 if !std::mem::replace(&mut self.logged_no_sasl, true) {
-                    self.to_log.push(format!("{}: going on without SASL: {reason}", self.host));
+                    self.to_log.push(format!("{}: continuing without SASL: {reason}", self.host));
                 }
                 Proof::Done
             }

@@ -60,14 +60,14 @@ to_the_limit() { # to_the_limit LEAST-MB VALUES..
     note "refused after $((part * 5)) MB"
     ((part * 5 >= $1 && part < 40)) || fault "that is not the tree's share of the limit"
     k logs zk-0 | grep 'memory: tree_near_limit' || fault "no warning in the log"
-    "$zkctl" -s "zk.$space:2181" health | grep 'share of the memory' || fault "no warning by zkctl health"
+    "$zkctl" -s "zk.$space:2181" health | grep 'of its memory budget' || fault "no warning by zkctl health"
     "$zkctl" -s "zk.$space:2181" rm -R --yes /big0 || fault "a delete is refused"
     flood "$(follower)"
 }
 # On a busy machine bench ends before its 200 MB are answered. That is no fault.
 flood() {
     "$zkctl" -s "$(address "$1"):2181" bench write -z 2 -b 500000 -n 4 -d 100 -t 5 2> "$work/flood" ||
-        grep -x 'zkctl: bench: [0-9]* x no answer 10 s after the end' "$work/flood" || fault "$(cat "$work/flood")"
+        grep -x 'zkctl: bench: [0-9]* x still no reply 10 s after the run ended' "$work/flood" || fault "$(cat "$work/flood")"
 }
 # The server crashes, and no other start may be needed.
 returns_in_the_limit() {

@@ -154,7 +154,7 @@ impl Case {
         let stricter = [
             (is_pinned && !root.is_valid, "expired on"),
             (is_pinned && !root.is_valid, "is not valid until"),
-            (path[..issuers].iter().any(|it| it.is_old), "may not sign others"),
+            (path[..issuers].iter().any(|it| it.is_old), "may not sign certificates"),
             (root.has_constraints || constrained > 1, "name constraints"),
             (story.contains("[qualifier]"), "critical extension 2.5.29.32"),
             (story.contains("its issuer's name"), "send the chain in order"),

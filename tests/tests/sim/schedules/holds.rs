@@ -80,7 +80,9 @@ fn k4_a_committed_write_waits_for_the_disk() {
 /// Goal: the lost write of a held connection is not executed after its client has resumed elsewhere.
 #[test]
 fn k5_a_client_that_has_moved_leaves_no_write_behind() {
-    for (is_unlogged, reason) in [(false, "the client has moved"), (true, "has missed a leader")] {
+    for (is_unlogged, reason) in
+        [(false, "the client has reconnected"), (true, "has missed a leader")]
+    {
         let mut world = World::client_moves_unseen(is_unlogged);
         assert!(world.has_logged(reason), "{:#?}", world.trace);
         assert!((0..3).all(|server| !world.has(server, "/lost")));

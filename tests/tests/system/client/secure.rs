@@ -118,9 +118,9 @@ fn reasons_for_no_session(kind: Kind) {
     let server = Server::start(options);
     let other = Authority::new(files.home(), "other").path();
     let cases: [(&str, SocketAddr, Tls, &str); 3] = [
-        ("unknown issuer", address, Tls::new(other), "which the trust store does not hold"),
+        ("unknown issuer", address, Tls::new(other), "which is not in the trust store"),
         ("no certificate", address, Tls::new(files.ca.clone()), "requires a certificate"),
-        ("plain port", server.address(), alice(&files), "its port for TLS"),
+        ("plain port", server.address(), alice(&files), "its TLS port"),
     ];
     for (case, address, tls, expected) in cases {
         let text = refused(settings(address, tls));

@@ -61,7 +61,7 @@ fn damaged(at: impl Fn(&[u8]) -> usize) -> (String, Vec<u8>, Vec<u8>) {
 fn assert_named(output: &str) {
     let last = output.lines().last().unwrap_or_default();
     assert!(last.contains("log-0000000000000001 is damaged at offset"), "{output}");
-    assert!(last.contains("the next start repairs") && !last.contains("--cut"), "{output}");
+    assert!(last.contains("repair itself at the next") && !last.contains("--cut"), "{output}");
     assert!(!output.contains("panicked"), "{output}");
 }
 

@@ -204,9 +204,9 @@ fn a_member_repairs_itself() {
             all.first_write(&[leader], "/later");
             match is_sealed {
                 true => all.mode(at).is_some() && readiness(all, at).contains("[-]tree failed"),
-                false => {
-                    all.servers[at].output().contains("because it has done so within 24 hours")
-                }
+                false => all.servers[at]
+                    .output()
+                    .contains("because it has already done so in the last 24 hours"),
             }
         });
         assert!(!ensemble.output().contains("--cut"));

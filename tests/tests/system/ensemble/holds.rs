@@ -225,7 +225,7 @@ fn a_bad_state_closes_the_connections() {
     let cases: [(&str, Spoil); 9] = [
         ("the state is damaged", |_, kept| kept.state.as_mut().unwrap()[40] ^= 1),
         ("an unknown format", |_, kept| kept.state.as_mut().unwrap()[7] = b'2'),
-        ("passes no state", |_, kept| kept.state = None),
+        ("passed no state", |_, kept| kept.state = None),
         ("the state has 1 connections", |_, kept| kept.connection = None),
         ("another data directory", |_, kept| edit(kept, |state| state.directory ^= 1)),
         ("startup took longer than", |_, kept| edit(kept, |it| it.conns[0].due_ms = 0)),

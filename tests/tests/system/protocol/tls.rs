@@ -225,7 +225,7 @@ fn the_two_ports_are_not_confused() {
     assert_eq!(four_letter::ask(tunnel.address(), "ruok"), "imok");
     if !server.kind().is_apache() {
         server.wait_line("sends plain text");
-        server.wait_line("speaks TLS to a port without it");
+        server.wait_line("using TLS on a plaintext port");
         let cons = four_letter::ask(tunnel.address(), "cons");
         assert!(cons.contains(") tls=TLSv1.3 subject=CN=ann,O=Example\n"), "{cons}");
         let conf = four_letter::ask(tunnel.address(), "conf");

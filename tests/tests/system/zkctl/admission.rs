@@ -238,7 +238,11 @@ fn the_way_back_keeps_what_has_changed_since_the_migration() {
 fn a_repeated_migration_misses_the_options_that_the_stopped_server_had() {
     let host = Host::new("");
     let java = host.java(&["-Dzookeeper.audit.enable=true", MAIN, "zoo.cfg"], &[]);
-    says(&host.copied(&["--yes", "--stop", "true", "--start", "false"]), 1, &["it is stopped"]);
+    says(
+        &host.copied(&["--yes", "--stop", "true", "--start", "false"]),
+        1,
+        &["the server is stopped;"],
+    );
     drop(java);
     says(&host.dry_run(), 10, &["audit.enable\t", "had it as a Java option"]);
     says(&host.copied(&["--dry-run", "--options-taken"]), 0, &["start it first"]);

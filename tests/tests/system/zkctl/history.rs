@@ -220,7 +220,7 @@ fn a_search_goes_on_where_it_was_stopped_and_notices_a_purge() {
             since.map(|_| true)
         );
         assert_eq!(list_snapshots(&folders.data).unwrap().len(), 3);
-        assert!(on_files(&server, &old_data).error.contains("before the history"));
+        assert!(on_files(&server, &old_data).error.contains("earlier than the history"));
         good(&server, &["set", "/n", "x"]);
         assert!(listed(&server, "/n -n 1", &["by"])[0].starts_with("session 0x"));
     }

@@ -15,7 +15,7 @@ fn a_holder_is_found_and_its_session_is_ended() {
     let (ensemble, socket) = ensemble(&scratch, &["4lw.commands.whitelist=*"]);
     let (here, there) = (&ensemble.servers[0], ensemble.address(1).to_string());
     let who = || zkctl(ensemble.address(1), &["lock", "/l", "--who"]).out;
-    assert!(bad(here, 10, &["lock", "/l", "--who"]).contains("nobody holds it"));
+    assert!(bad(here, 10, &["lock", "/l", "--who"]).contains("the lock is not held"));
     let holder = spawn(&there, &["lock", "/l", "--", "sleep", "600"]);
     wait::until("it is held", || who().lines().count() == 1);
     let waiter = spawn(&there, &["lock", "/l", "--", "echo", "mine"]);

@@ -18,7 +18,7 @@ fn one_host_brings_its_data_and_all_start_over() {
     hosts.ends(3, "zkctl ls / && zkctl ls /", 0);
     hosts.job(3, "init @1 @2 @3 --id 3", 0);
     has(hosts.job(2, "init @1 @2 @3 --id 2", 0), "with its 1 znodes");
-    has(hosts.job(1, "init @1 @2 @3 --id 1", 10), "only one host can bring data");
+    has(hosts.job(1, "init @1 @2 @3 --id 1", 10), "only one host can contribute data");
     has(hosts.job(1, "init @1 @2 @3 --id 1 --set-aside", 0), "was set aside in");
     for n in 1..=3 {
         assert_eq!(hosts.znodes(n), "precious");
@@ -42,7 +42,7 @@ fn a_mistyped_list_is_corrected_by_the_same_command() {
         hosts.job(n, &format!("init @1 @2 @3 --id {n}"), 0);
     }
     (1..=3).for_each(|n| assert_eq!(hosts.znodes(n), "precious"));
-    has(hosts.job(1, "init @1 @2 @4 --id 1", 4), "has members already");
+    has(hosts.job(1, "init @1 @2 @4 --id 1", 4), "already lists members");
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn what_the_server_takes_for_data_makes_a_host_the_one_with_data() {
     hosts.ends(1, "zkctl create /precious", 0);
     hosts.ends(2, "zkctl set / x && zkctl ls / && zkctl ls /", 0);
     hosts.job(1, "init @1 @2 @3 --id 1", 0);
-    has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "only one host can bring data");
+    has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "only one host can contribute data");
 }
 
 #[test]

@@ -37,7 +37,10 @@ fn one_after_the_other(kind: Kind) {
     for at in [leader, followers[1]] {
         let ran = zkctl(ensemble.address(at), &words);
         assert_eq!(ran.exit, 10, "{ran:?}");
-        assert!(ran.error.contains("1 of 3 voters would be left, which is no quorum"), "{ran:?}");
+        assert!(
+            ran.error.contains("1 of 3 voters would be left, which is not a quorum"),
+            "{ran:?}"
+        );
         assert!(
             ran.error.contains(&format!("; server {} not reached", followers[0] + 1)),
             "{ran:?}"

@@ -31,7 +31,7 @@ fn by_tls(kind: Kind) {
     let ran = run(&servers, &["--ca", &ca, "get", "/tls"]);
     assert!(ran.exit == 7 && ran.error.contains("requires a certificate"), "{ran:?}");
     let ran = run(&servers, &["--tls", "--cert", &client, "get", "/tls"]);
-    assert!(ran.exit == 7 && ran.error.contains("trust store does not hold"), "{ran:?}");
+    assert!(ran.exit == 7 && ran.error.contains("which is not in the trust store"), "{ran:?}");
     let ran = run(&servers, &["--cert", &client, "get", "/tls"]);
     assert!(ran.exit == 2 && ran.error.contains("--ca or --tls"), "{ran:?}");
 }
@@ -61,7 +61,7 @@ fn a_user_authenticates_with_a_password_from_a_file() {
     assert_eq!(run(&servers, &[&as_bob[..], &["bench", "read", "-t", "1"]].concat()).exit, 0);
     let wrong = files.write("wrong", "guess").display().to_string();
     let ran = run(&servers, &["--user", "bob", "--password-file", &wrong, "whoami"]);
-    assert!(ran.exit == 6 && ran.error.contains("refuses user \"bob\""), "{ran:?}");
+    assert!(ran.exit == 6 && ran.error.contains("rejected user \"bob\""), "{ran:?}");
 }
 
 /// Goal: a script that gives zkCli.sh its stores and its login runs unchanged.

@@ -341,7 +341,8 @@ impl Run<'_> {
             .map(|link| link.pending.len())
             .sum();
         if unanswered > 0 {
-            let message = format!("no answer {} s after the end", self.pace.patience.as_secs());
+            let message =
+                format!("still no reply {} s after the run ended", self.pace.patience.as_secs());
             *self.outcome.errors.entry(message).or_default() += unanswered as u64;
         }
         Ok(())

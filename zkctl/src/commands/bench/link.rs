@@ -268,7 +268,7 @@ impl Link {
                 Cut::Frame { length } => length,
                 Cut::Wait { .. } => break,
                 Cut::TooLong { length } => {
-                    self.fault = Some(format!("a reply of {length} bytes"));
+                    self.fault = Some(format!("invalid reply length of {length} bytes"));
                     break;
                 }
             };
@@ -292,7 +292,8 @@ impl Link {
                 }
                 sent => {
                     let expected = sent.map(|sent| sent.xid);
-                    self.fault = Some(format!("reply {} where {expected:?} was due", header.xid));
+                    self.fault =
+                        Some(format!("received reply {} but expected {expected:?}", header.xid));
                 }
             }
         }

@@ -166,8 +166,8 @@ fn standalone_data_action(args: &Init, id: i64, stored: &Stored, others: &[Other
     // Never suggest resetting an ensemble member or a recovered server.
     let is_new = !other.serves && other.info.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
     let message = format!(
-        "this host has {} znodes, and {} {reason}; only one host can bring data. Save this host's \
-         znodes with zkctl export and add --set-aside{}",
+        "this host has {} znodes, and {} {reason}; only one host can contribute data. Save this \
+         host's znodes with zkctl export and add --set-aside{}",
         stored.znodes,
         other.host,
         if is_new { ", or run zkctl cluster reset there" } else { "" }
@@ -251,7 +251,7 @@ fn member_data_action(
         "if they cannot regain a quorum, run zkctl cluster recover with these hosts to keep this \
          host's data, or cluster reset to discard it"
     };
-    Err(Failure::new(exit::EXISTS, format!("{conf} has members already; {remedy}")))
+    Err(Failure::new(exit::EXISTS, format!("{conf} already lists members; {remedy}")))
 }
 
 /// Returns whether this host was just recovered while old members are still running. The server

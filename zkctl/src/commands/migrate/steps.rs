@@ -132,7 +132,7 @@ fn wait_serving(source: &Source) -> Result<Srvr> {
     status.ok_or_else(|| {
         Failure::new(
             exit::TIMEOUT,
-            format!("{} did not serve within {} s", source.address, STEP_TIMEOUT.as_secs()),
+            format!("{} did not start serving within {} s", source.address, STEP_TIMEOUT.as_secs()),
         )
     })
 }
@@ -277,9 +277,9 @@ impl Undo {
     fn because(self, failure: Failure, old: Program) -> Failure {
         let outcome = match (self.stays_stopped, self.run()) {
             (true, Ok(())) => {
-                "everything is as it was before, but it is stopped: start it again".to_owned()
+                "all changes were reverted, but the server is stopped; start it again".to_owned()
             }
-            (false, Ok(())) => "everything is as it was before".to_owned(),
+            (false, Ok(())) => "all changes were reverted".to_owned(),
             (_, Err(cleanup_failure)) => {
                 format!("the changes could not be reverted: {cleanup_failure}")
             }
@@ -550,7 +550,7 @@ mod tests {
         install_export(&ctx, export, &data, &log, &mut undo).unwrap();
         assert!(log.join("version-2/log.1").exists());
         let failure = undo.because(Failure::new(exit::FAILED, "no start"), Program::ZkAgent);
-        assert!(failure.what.ends_with("everything is as it was before"), "{failure}");
+        assert!(failure.what.ends_with("all changes were reverted"), "{failure}");
         assert!([data, log].iter().all(|dir| dir.join("version-2/old").exists()));
     }
 

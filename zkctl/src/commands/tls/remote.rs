@@ -88,7 +88,7 @@ impl Remote {
             let index = out.windows(marker.len()).position(|bytes| bytes == marker.as_bytes());
             let answer = index.map(|index| out[index + marker.len()..].to_vec());
             return answer.ok_or_else(|| {
-                failed("the remote account runs no commands; use an account with a shell")
+                failed("the remote account cannot run commands; use an account with a shell")
             });
         }
 
@@ -136,7 +136,7 @@ mod tests {
             there.command("true").output().unwrap().stdout,
             b"-p|7|zk1|sudo -n sh -c 'true'|"
         );
-        assert!(there.run("true", b"").unwrap_err().what.contains("runs no commands"));
+        assert!(there.run("true", b"").unwrap_err().what.contains("cannot run commands"));
         let greeting = Remote::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
         assert_eq!(greeting.run("echo answer", b"").unwrap(), b"answer\n");
         let closed = Remote::new("zk1", Some("exit 255; :"), false).unwrap();

@@ -187,7 +187,7 @@ impl Clients {
             return;
         };
         match self.conns[id].phase {
-            _ if self.is_held(id) => self.close_one_held(cx, id, "the client has moved"),
+            _ if self.is_held(id) => self.close_one_held(cx, id, "the client has reconnected"),
             Phase::Opening | Phase::Listing => self.close(cx, id),
             _ => self.conns[id].has_moved = true,
         }
@@ -209,7 +209,7 @@ impl Clients {
     #[cold]
     pub(super) fn on_resume_applied(&mut self, cx: &mut Cx, pipeline: &Pipeline, session: i64) {
         if let Some(id) = pipeline.sessions().find(session).and_then(|entry| entry.owner) {
-            self.close_one_held(cx, id, "the client has moved");
+            self.close_one_held(cx, id, "the client has reconnected");
         }
     }
 

@@ -171,7 +171,7 @@ impl Clients {
             let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
             self.answer(server.cx, id, frame.header, Zxid::ZERO, code, &[]);
             let schemes = server.cx.config.enforced_schemes.join(" or ");
-            let reason = format!("the client must log in by {schemes}");
+            let reason = format!("the client must authenticate with {schemes}");
             self.reject(server.cx, id, Cause::LoginRequired, reason);
             return;
         }

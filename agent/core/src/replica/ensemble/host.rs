@@ -135,7 +135,7 @@ impl From<DecodeError> for Stop {
 /// Returns the message that both the leader and the learner log when two servers share an ID.
 pub fn duplicate_id(sid: Sid) -> String {
     format!(
-        "two servers have the id {sid}: give the newcomer its own number in its myid file and add \
+        "two servers have the id {sid}: give the new server a unique ID in its myid file and add \
          a server.N line for it on every member, or stop it"
     )
 }

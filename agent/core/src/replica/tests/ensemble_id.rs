@@ -138,7 +138,7 @@ fn two_servers_with_one_id_are_told() {
     info.put_long(0);
     packet::put(kind::FOLLOWERINFO, Zxid::ZERO, Some(&info), &mut bytes);
     bed.step(3, Event::PeerBytes { peer, bytes: &bytes });
-    assert!(said(&bed, 3, "two servers have the id 3: give the newcomer its own number"));
+    assert!(said(&bed, 3, "two servers have the id 3: give the new server a unique ID"));
     bed.pass(1_000);
     assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "nobody is disturbed");
 }

@@ -84,7 +84,7 @@ fn a_log_is_cut_to_where_an_epoch_begins() {
     bed.start(follower);
     bed.pass(500);
     let told = |text: &str| bed.nodes[&follower].lines.iter().any(|line| line.contains(text));
-    assert!(told("kind=14") && !told("cannot be cut"), "{}", bed.story());
+    assert!(told("kind=14") && !told("cannot be truncated"), "{}", bed.story());
     bed.pass(8_000);
     assert!(serve(&bed, &[follower, leader]), "{}", bed.story());
 }

@@ -102,7 +102,7 @@ fn what_is_clear_is_taken_with_a_warning() {
         ("k=/ a\nb;", "k=b", "a slash outside double quotes begins a comment, as in Java"),
         ("k=a, m=n;", "k=a m=n", "Java does not allow a comma between options; remove it"),
         ("k=a", "k=a", "Java requires a semicolon after the last option of a module; add it"),
-        ("k=a m=b k=c;", "k=c m=b", "k appears twice; the later one counts"),
+        ("k=a m=b k=c;", "k=c m=b", "k appears twice; the last value applies"),
         (
             "k=\"a\nm=b;",
             "k=a m=b",

@@ -239,7 +239,7 @@ impl Leader {
             return reason;
         }
         format!(
-            "{reason}: the list of members is changing and servers {:?} have no data, so servers \
+            "{reason}: the membership is changing and servers {:?} have no data, so servers \
              {awaited:?} may have newer writes; start them, or run `zkctl cluster recover` if they \
              are permanently lost",
             Vec::from_iter(empty)
@@ -504,7 +504,8 @@ impl Leader {
         }
 
         if !host.cx.config.leader_serves {
-            host.clients.close_held(&mut host.cx, "this server leads, and leaderServes is off");
+            host.clients
+                .close_held(&mut host.cx, "this server is the leader, and leaderServes is off");
         }
         host.clients.begin_lease(&host.cx, true);
         host.clients.on_confirmed(&mut host.cx, history_end);

@@ -262,7 +262,7 @@ impl Leader {
         let limit_ms = host.peers.limits.sync_ms.min(short_limit_ms);
         match self.clock.lagging {
             Some((_, since_ms)) if now_ms - since_ms > limit_ms => {
-                leave("a quorum waits for the disk of this server")
+                leave("a quorum is waiting for this server's disk")
             }
             _ => Ok(()),
         }

@@ -141,7 +141,7 @@ impl Learner {
             // acknowledged.
             host.peers.attempts.needs_database = true;
             return leave(format!(
-                "the log cannot be cut back to {target} and still ends at {last}"
+                "the log cannot be truncated to {target} and still ends at {last}"
             ));
         }
 
