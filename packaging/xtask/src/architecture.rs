@@ -19,7 +19,7 @@ impl Architecture {
         }
     }
 
-    /// The name in Debian packages and container images.
+    /// Returns the name used in Debian packages and container images.
     pub fn debian_name(self) -> &'static str {
         match self {
             Architecture::Amd64 => "amd64",
@@ -27,7 +27,7 @@ impl Architecture {
         }
     }
 
-    /// The name that `uname -m` prints, which rpm and compilers also use.
+    /// Returns the name that `uname -m` prints, which rpm and compilers also use.
     pub fn machine(self) -> &'static str {
         match self {
             Architecture::Amd64 => "x86_64",
@@ -39,7 +39,7 @@ impl Architecture {
         format!("{}-unknown-linux-gnu", self.machine())
     }
 
-    /// The name of the library directory below `/lib` and `/usr/lib` on Debian.
+    /// Returns the name of the library directory under `/lib` and `/usr/lib` on Debian.
     pub fn multiarch(self) -> String {
         format!("{}-linux-gnu", self.machine())
     }

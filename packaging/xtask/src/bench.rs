@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::builder::Builder;
 use crate::host;
 
-/// Checks the options before the build, which takes minutes, and measures after it.
+/// Runs the benchmark. The options are validated first, because the build takes minutes.
 pub fn run(arguments: &[String], builder: &Builder) -> Result<(), String> {
     let driver = builder.root.join("tests/bench/run.sh");
     host::run(Command::new(&driver).arg("--check").args(arguments))?;

@@ -125,7 +125,7 @@ impl Builder {
         Ok(value.unwrap_or("unknown").to_owned())
     }
 
-    /// The flags that keep the paths of this machine out of compiled C code.
+    /// Returns the flags that keep this machine's paths out of compiled C code.
     pub fn c_path_flags(&self) -> Result<Vec<String>, String> {
         let mut mappings = vec![(self.target.clone(), "target")];
         mappings.extend(registries()?.into_iter().map(|registry| (registry, "crates")));
@@ -142,8 +142,8 @@ impl Builder {
         let mut command = self.toolchain.cargo("build");
         command.args(["--profile", profile]).current_dir(&self.root);
         command.args(crates.iter().flat_map(|name| ["-p", name]));
-        // `cargo run` has set these for xtask. ring's build script watches them, so it and all that
-        // depends on it would be built again, here and by the next `cargo test`.
+        // `cargo run` sets these variables for xtask. ring's build script watches them, so passing
+        // them on would rebuild ring and its dependents, both now and in the next `cargo test`.
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
             if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
@@ -165,7 +165,7 @@ impl Builder {
         Ok(command)
     }
 
-    /// The value of `CARGO_ENCODED_RUSTFLAGS` for a release: the caller's flags, then ours.
+    /// Returns `CARGO_ENCODED_RUSTFLAGS` for a release, with our flags after the caller's.
     fn rust_flags(&self) -> Result<String, String> {
         let separator = "\u{1f}";
         let mut flags: Vec<String> = match std::env::var("CARGO_ENCODED_RUSTFLAGS") {
@@ -203,7 +203,7 @@ impl Builder {
     }
 }
 
-/// The folders in which cargo has unpacked crates.
+/// Returns the directories in which cargo has unpacked downloaded crates.
 pub fn registries() -> Result<Vec<PathBuf>, String> {
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
     let user = || std::env::var_os("HOME").map(|home| Path::new(&home).join(".cargo"));

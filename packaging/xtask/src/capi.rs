@@ -18,8 +18,8 @@ const ABI: &str = "1";
 const HEADERS: [&str; 4] =
     ["zkclient.h", "zkclient.hpp", "zkclient/types.hpp", "zkclient/recipes.hpp"];
 
-/// The sections of the header, in its order: the text by which the first item of each is found,
-/// and its heading.
+/// The sections of the header, in order. Each entry holds a search string that identifies the
+/// section's first item, and the section's heading.
 const SECTIONS: &[(&str, &str)] = &[
     ("#define ZKC_OK ", "Result codes"),
     ("#define ZKC_PERM_READ ", "Permissions of an ACL"),
@@ -68,7 +68,7 @@ fn make_header(root: &Path) -> Result<String, String> {
     let config = cbindgen::Config::from_file(folder.join("cbindgen.toml"))
         .map_err(|error| format!("libzkclient/cbindgen.toml: {error}"))?;
     let mut builder = cbindgen::Builder::new().with_config(config);
-    // The modules in reading order.
+    // The modules are listed in the order in which they should appear in the header.
     for name in [
         "codes", "failure", "types", "result", "registry", "client", "call", "data", "multi",
         "watch", "recipes", "logs",
@@ -86,7 +86,7 @@ fn make_header(root: &Path) -> Result<String, String> {
     with_sections(&header)
 }
 
-/// Puts a heading before the first item of each section, and their list in place of `@CONTENTS@`.
+/// Inserts the section headings and replaces `@CONTENTS@` with a table of contents.
 fn with_sections(header: &str) -> Result<String, String> {
     let (mut done, mut rest, mut contents) = (String::new(), header, Vec::new());
     for (number, (first, heading)) in (1..).zip(SECTIONS) {
@@ -104,13 +104,13 @@ fn with_sections(header: &str) -> Result<String, String> {
 
 /// The options of a build of the C library.
 pub struct CapiBuild {
-    /// The output folder, laid out like a prefix.
+    /// The output directory, which is laid out like an installation prefix.
     pub out: PathBuf,
-    /// Cargo's profile.
+    /// The cargo profile to build with.
     pub profile: String,
-    /// The prefix in the files for pkg-config and CMake.
+    /// The installation prefix written to the pkg-config and CMake files.
     pub prefix: String,
-    /// The folder of libraries below it: `lib`, or with a triplet.
+    /// The library directory relative to the prefix, such as `lib` or `lib/x86_64-linux-gnu`.
     pub libdir: String,
     /// Whether the shared object keeps its debug information.
     pub debug: bool,

@@ -1,26 +1,26 @@
-//! The packages' changelog, in Debian's format: the source of their version and date.
+//! Reads the Debian changelog, which determines the version and date of all packages.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::host;
 
-/// The parsed changelog.
 pub struct Changelog {
-    /// Its text, in Debian's format.
+    /// The full text, in Debian's changelog format.
     pub text: String,
-    /// The version of the source.
+    /// The upstream version.
     pub version: String,
     /// The packaging revision.
     pub release: String,
-    /// The time of the newest entry, in seconds since 1970: the only timestamp in a package.
+    /// The Unix time of the newest entry, which is used for every timestamp in a package.
     pub seconds: String,
-    /// The same as a day, for manuals.
+    /// The date of the newest entry as `YYYY-MM-DD`, for the manual pages.
     pub day: String,
 }
 
 impl Changelog {
-    /// Reads the changelog. `version` adds an entry on top, with the same time.
+    /// Reads the changelog. If `version` is given, prepends an entry for that version with the
+    /// timestamp of the newest existing entry.
     pub fn load(root: &Path, version: Option<&str>) -> Result<Changelog, String> {
         let mut text = host::read(&root.join("packaging/deb/changelog"))?;
         let odd = |what: &str| format!("packaging/deb/changelog: {what}");
@@ -43,7 +43,7 @@ impl Changelog {
         Ok(Changelog { text, version, release, seconds, day })
     }
 
-    /// The changelog in the format of an rpm spec.
+    /// Converts the entries to the format of the `%changelog` section in an RPM spec file.
     pub fn of_a_spec(&self) -> Result<String, String> {
         let (mut spec, mut points, mut version) = (String::new(), String::new(), "");
         for line in self.text.lines() {

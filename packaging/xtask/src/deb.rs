@@ -1,6 +1,6 @@
-//! `cargo xtask deb`: Debian packages, by debhelper, from what cargo has fetched.
+//! `cargo xtask deb`: builds the Debian packages offline with debhelper.
 //!
-//! Builds are reproducible: the packages do not depend on the folder, the clock or the user.
+//! Builds are reproducible. The packages do not depend on the build directory, time or user.
 
 use std::path::Path;
 use std::process::Command;
@@ -74,7 +74,7 @@ fn prepare(builder: &Builder, changelog: &Changelog, source: &Path) -> Result<()
 
 fn pack(builder: &Builder, source: &Path, seconds: &str) -> Result<(), String> {
     let mut pack = Command::new("dpkg-buildpackage");
-    // `-d` skips the check of build dependencies: cargo need not be a package.
+    // `-d` skips the build dependency check, because cargo may not come from a Debian package.
     pack.args(["-b", "-us", "-uc", "-d", "-nc"]).current_dir(source);
     pack.env("LC_ALL", "C.UTF-8").env("TZ", "UTC").env("SOURCE_DATE_EPOCH", seconds);
     for name in ["DEB_BUILD_OPTIONS", "DEB_BUILD_PROFILES", "DEB_BUILD_MAINT_OPTIONS", "DH_OPTIONS"]

@@ -1,7 +1,9 @@
-//! `cargo xtask dropin`: links the drop-in for Apache's C client, with threads and without.
+//! `cargo xtask dropin`: links the multithreaded and single-threaded replacements for ZooKeeper's C
+//! client.
 //!
-//! The code is one static library. A version script exports only Apache's names, and the SONAMEs
-//! are Apache's. There is no `-Bsymbolic`, because programs hold copies of the data objects.
+//! Both are linked from one static library, and have the same SONAMEs and exported symbols as
+//! ZooKeeper's libraries. `-Bsymbolic` must not be used, because programs hold their own copies of
+//! the exported data objects.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -29,7 +31,8 @@ pub fn run(options: DropInOptions, root: &Path, target: &Path) -> Result<(), Str
     Ok(())
 }
 
-/// Links both libraries into a folder; `debug` leaves debug information in the shared objects.
+/// Links both libraries into `out`. If `debug` is set, the shared objects keep their debug
+/// information.
 pub fn make(out: &Path, profile: &str, debug: bool, builder: &Builder) -> Result<(), String> {
     let Builder { root, target, toolchain, .. } = builder;
     let work_dir = WorkDir::new(target, "dropin")?;
@@ -71,7 +74,7 @@ fn compile(
         host::run(
             Command::new(builder.toolchain.c_tool("cc"))
                 .args(["-std=gnu11", "-g1", "-O2", "-fPIC", "-Wall", "-Wextra", "-Werror"])
-                // As for Rust: keep this machine's paths out of the objects.
+                // Keep this machine's paths out of the object files.
                 .arg("-ffile-prefix-map=.=/usr/src/zk-agent")
                 .arg(format!("-ffile-prefix-map={}=/usr/src/zk-agent", root.display()))
                 .args(builder.c_path_flags()?)
@@ -86,7 +89,7 @@ fn compile(
     Ok(objects)
 }
 
-/// The names that a library exports; the single-threaded one lacks the blocking calls.
+/// Returns the symbols to export. The single-threaded library has no blocking calls.
 fn exported(symbols: &str, threads: bool) -> Vec<&str> {
     let lines = library::names(symbols).into_iter();
     lines

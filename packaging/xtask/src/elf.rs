@@ -1,4 +1,4 @@
-//! What a program or shared library needs from the host that loads it, as reported by `readelf`.
+//! Uses `readelf` to find the libraries and symbols that an ELF file needs at run time.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};

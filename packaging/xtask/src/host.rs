@@ -1,4 +1,4 @@
-//! Programs and files of this machine, with errors that name them.
+//! Wrappers for running commands and accessing files, whose errors name the program or path.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ pub fn output(command: &mut Command) -> Result<String, String> {
     String::from_utf8(output.stdout).map_err(|error| format!("{name}: {error}"))
 }
 
-/// Creates a folder and its parents.
+/// Creates a directory and any missing parents.
 pub fn folder(path: &Path) -> Result<(), String> {
     std::fs::create_dir_all(path).map_err(|error| format!("{}: {error}", path.display()))
 }
@@ -81,17 +81,17 @@ pub fn entries_below(directory: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(found)
 }
 
-/// A private folder for the intermediate files of one build, so that builds can run in parallel. It
-/// is removed on drop.
+/// A temporary directory that is removed on drop. Each build keeps its intermediate files in its
+/// own directory, so that builds can run in parallel.
 pub struct WorkDir(PathBuf);
 
 impl WorkDir {
-    /// Creates it below the target folder.
+    /// Creates a work directory inside cargo's target directory.
     pub fn new(target: &Path, name: &str) -> Result<WorkDir, String> {
         WorkDir::at(target.join(format!("xtask/{name}-{}", std::process::id())))
     }
 
-    /// Creates it at a path that no other process uses.
+    /// Creates a work directory at the given path, which no other process may use.
     pub fn at(folder: PathBuf) -> Result<WorkDir, String> {
         self::folder(&folder)?;
         Ok(WorkDir(folder))
@@ -104,7 +104,7 @@ impl WorkDir {
 
 impl Drop for WorkDir {
     fn drop(&mut self) {
-        // A leftover does no harm.
+        // A leftover directory is harmless, so errors are ignored.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

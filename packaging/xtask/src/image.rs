@@ -28,7 +28,7 @@ const BUSYBOX_BYTES_MAX: u64 = MINIMAL_BYTES_MAX + 5_000_000;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// The files besides programs and libraries.
+/// The path and contents of each system configuration file in the image.
 const FILES: &[(&str, &str)] = &[
     ("etc/passwd", "root:x:0:0::/:/sbin/nologin\nzookeeper:x:1000:1000::/data:/sbin/nologin\n"),
     ("etc/group", "root:x:0:\nzookeeper:x:1000:\n"),
@@ -58,7 +58,7 @@ pub enum ImageVariant {
 }
 
 impl ImageVariant {
-    /// The suffix of the tag and of the file name.
+    /// Returns the suffix for the image's tag and file name.
     pub fn suffix(self) -> &'static str {
         match self {
             ImageVariant::Minimal => "",
@@ -124,7 +124,7 @@ impl ContainerImage {
         Ok(image)
     }
 
-    /// The path of the uncompressed layer.
+    /// Returns the path of the uncompressed layer.
     pub fn layer(&self) -> PathBuf {
         self.work.path().join("layer.tar")
     }

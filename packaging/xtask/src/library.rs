@@ -1,4 +1,4 @@
-//! Links a Rust archive into shared and static libraries that export only chosen names.
+//! Links a Rust archive into shared and static libraries that export only the listed symbols.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use crate::toolchain::Toolchain;
 /// A library to be linked from a Rust archive.
 pub struct Library<'a> {
     pub toolchain: &'a Toolchain,
-    /// `zkclient` for `libzkclient.so`.
+    /// The base name, such as `zkclient` for `libzkclient.so`.
     pub name: &'a str,
     /// The number in the SONAME.
     pub abi: &'a str,
@@ -18,9 +18,9 @@ pub struct Library<'a> {
     pub version: &'a str,
     /// The symbol version; `None` for unversioned symbols.
     pub node: Option<&'a str>,
-    /// The only exported names.
+    /// The symbols to export. All other symbols are hidden.
     pub names: &'a [&'a str],
-    /// The Rust archive.
+    /// The static library that cargo built.
     pub archive: &'a Path,
     /// Additional objects, compiled from C.
     pub objects: &'a [PathBuf],
@@ -29,7 +29,8 @@ pub struct Library<'a> {
 }
 
 impl Library<'_> {
-    /// Links the shared object and its two links into `out`; intermediate files go to `work`.
+    /// Links the shared object into `out` and creates its two symbolic links. Intermediate files
+    /// are written to `work`.
     pub fn link_shared(&self, out: &Path, work: &Path) -> Result<(), String> {
         let soname = format!("lib{}.so.{}", self.name, self.abi);
         let file = format!("{soname}.{}", self.version);
@@ -77,7 +78,7 @@ impl Library<'_> {
         host::run(Command::new(self.toolchain.c_tool("ar")).arg("rcsD").arg(&library).arg(&whole))
     }
 
-    /// The linker's version script.
+    /// Returns the linker version script that limits the exported symbols.
     fn version_script(&self) -> String {
         let node = self.node.map(|node| format!("{node} ")).unwrap_or_default();
         let mut script = format!("{node}{{\n  global:\n");
@@ -89,7 +90,7 @@ impl Library<'_> {
     }
 }
 
-/// The lines of a list of names that are neither empty nor a comment.
+/// Parses a symbol list, skipping blank lines and comments.
 pub fn names(text: &str) -> Vec<&str> {
     let lines = text.lines().map(str::trim);
     lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect()

@@ -1,6 +1,6 @@
-//! The licence texts of the crates that are linked into our binaries.
+//! Collects the license texts of the crates that are linked into our binaries.
 //!
-//! Made from what cargo has unpacked; the same lock file gives the same text.
+//! The texts come from cargo's unpacked sources, so the same lock file produces the same notice.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use crate::crates::{LinkedCrate, LinkedCrates};
 use crate::{builder, host};
 
-/// The third-party notice for a binary of the crate `name`: each linked crate, and each licence
-/// text once. `common` leaves out the Apache licence, for systems that ship a common copy.
+/// Returns the third-party notice for the crate `name`, which lists every linked crate and each
+/// distinct license text. Set `omit_apache` for systems that ship a shared copy of the Apache
+/// license.
 pub fn third_parties(crates: &LinkedCrates, name: &str, common: bool) -> Result<String, String> {
     let crates =
         crates.values().filter(|part| part.checksum.is_some() && part.linked_into.contains(name));
@@ -47,7 +48,7 @@ fn unpacked(part: &LinkedCrate) -> Result<PathBuf, String> {
         .ok_or_else(|| format!("{name} is not unpacked; cargo fetch does it"))
 }
 
-/// The licence texts in a folder. If there is a choice, MIT is enough.
+/// Returns the license texts in a crate's directory, preferring MIT if the crate offers a choice.
 fn shown(folder: &Path, common: bool) -> Result<Vec<String>, String> {
     let entries = std::fs::read_dir(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();

@@ -98,7 +98,7 @@ enum Task {
     Publish(publish::PublishOptions),
 }
 
-/// The root of the workspace.
+/// Returns the root directory of the workspace.
 fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2);
     root.expect("xtask is in the workspace").to_owned()
@@ -126,7 +126,7 @@ fn faults(arguments: &[String], builder: &Builder) -> Result<(), String> {
         .env("ZK_AGENT_BIN", built.join("zk-agent")))
 }
 
-/// Znodes of an ensemble in a long run, at most: its three servers share the machine.
+/// The znode limit for the ensemble's soak test, in which three servers share one machine.
 const ENSEMBLE_ZNODES_MAX: u64 = 100_000;
 
 fn soak(seconds: u64, znodes: u64, builder: &Builder) -> Result<(), String> {

@@ -1,4 +1,4 @@
-//! Fills in the templates of manual pages, with the table of keys as roff.
+//! Fills in the manual page templates, and renders the settings table as roff.
 
 use zk_config::keys::{self, Key, Preset, Support};
 
@@ -27,7 +27,7 @@ fn paragraph(key: &Key) -> String {
     )
 }
 
-/// Converts a text from Markdown to escaped roff.
+/// Converts Markdown text to escaped roff.
 fn escaped(cell: &str) -> String {
     let mut text = String::new();
     let mut rest = cell;

@@ -1,4 +1,4 @@
-//! `cargo xtask oci`: container images as a tar archive, without a registry and without Docker.
+//! `cargo xtask oci`: writes container images to a tar archive, without Docker or a registry.
 //!
 //! The archive is an OCI image layout plus Docker's `manifest.json`, for `docker load`, `podman
 //! load` and `skopeo copy oci-archive:`. With several architectures, the image's name refers to an

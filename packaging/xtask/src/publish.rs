@@ -1,7 +1,8 @@
-//! `cargo xtask publish`: one folder with every file of a release, and repositories for apt and dnf.
+//! `cargo xtask publish`: collects all release files and the apt and dnf repositories in one
+//! directory.
 //!
-//! It uploads nothing. Tools, key and arguments are checked before anything is compiled, and the
-//! folder gets its name only when it is complete.
+//! Nothing is uploaded. The tools, signing key and arguments are checked before anything is
+//! compiled, and the directory gets its final name only when it is complete.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ use crate::{deb, host, oci, rpm, sbom, stage, static_zkctl, tarball};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// For the image and the checksums.
+/// The programs required for the images and checksums.
 const TOOLS: &[Tool] = &[("git", "git"), ("ldd", "libc-bin"), ("sha256sum", "coreutils")];
 
 #[derive(clap::Args)]
@@ -102,7 +103,7 @@ fn check(options: &PublishOptions) -> Result<(), String> {
     Ok(())
 }
 
-/// Builds the folder.
+/// Builds the release directory.
 pub fn run(options: PublishOptions, root: &Path, target: &Path) -> Result<(), String> {
     let builders = options.build.for_packaging(root, target, &required_tools(&options))?;
     check(&options)?;
@@ -118,7 +119,7 @@ pub fn run(options: PublishOptions, root: &Path, target: &Path) -> Result<(), St
     add_images(&options, &builders, work.path(), root)?;
     add_packages(&options, &builders, signer.as_ref(), work.path(), root, target)?;
     add_checksums(signer.as_ref(), work.path())?;
-    // The web server is another user.
+    // The web server runs as a different user and needs read access.
     host::run(Command::new("chmod").args(["-R", "a+rX"]).arg(work.path()))?;
     if options.out.is_none() && out.exists() {
         std::fs::remove_dir_all(&out).map_err(|error| format!("{}: {error}", out.display()))?;
@@ -220,7 +221,7 @@ fn add_packages(
     let repositories = Repositories { out, url, previous, signer };
     repositories.make_apt(&debs)?;
     repositories.make_dnf(&rpms)?;
-    // The downloads are the repositories' files, which may have been signed.
+    // Copy the direct downloads from the repositories, where the packages may have been signed.
     for (folder, files) in [(repository::POOL, debs), (repository::PACKAGES, rpms)] {
         for name in files.iter().filter_map(|file| file.file_name()) {
             host::copy(&out.join(folder).join(name), &out.join(name))?;
@@ -240,7 +241,8 @@ fn add_checksums(signer: Option<&Signer>, out: &Path) -> Result<(), String> {
     host::write(&out.join(repository::KEY), &signer.public)
 }
 
-/// The packages of one kind in a folder. All must be of this version.
+/// Returns the packages with the extension `kind` in a directory. Fails if there are none, or if
+/// any package has a different version.
 fn packages(folder: &Path, kind: &str) -> Result<Vec<PathBuf>, String> {
     let mut found = stage::files(folder)?;
     found.retain(|file| file.extension().is_some_and(|extension| extension == kind));

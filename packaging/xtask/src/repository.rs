@@ -1,6 +1,7 @@
-//! Repositories for apt and dnf, as folders that any web server can serve.
+//! Creates apt and dnf repositories as static files that any web server can serve.
 //!
-//! A published package is never replaced: hosts that have it would not notice the change.
+//! A published package is never replaced, because hosts that have already installed it would not
+//! notice the change.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -10,30 +11,30 @@ use crate::signer::Signer;
 use crate::tools::Tool;
 use crate::{host, stage};
 
-/// The programs that make the indexes.
+/// The programs that generate the repository indexes.
 pub const TOOLS: &[Tool] =
     &[("apt-ftparchive", "apt-utils"), ("gzip", "gzip"), ("createrepo_c", "createrepo-c")];
 
-/// The folders of the packages.
+/// The directories that contain the Debian and RPM packages.
 pub const POOL: &str = "apt/pool/main";
 pub const PACKAGES: &str = "dnf/Packages";
 
-/// The public key's file.
+/// The file name of the public signing key.
 pub const KEY: &str = "zk-agent.asc";
 
 /// The two repositories of a release.
 pub struct Repositories<'a> {
-    /// The folder above `apt` and `dnf`.
+    /// The directory that contains `apt` and `dnf`.
     pub out: &'a Path,
-    /// The address of that folder, without a final slash.
+    /// The URL at which `out` will be served, without a trailing slash.
     pub url: Option<&'a str>,
-    /// The same folder of an earlier release, whose packages stay installable.
+    /// The output directory of an earlier release, whose packages must remain installable.
     pub previous: Option<&'a Path>,
     pub signer: Option<&'a Signer>,
 }
 
 impl Repositories<'_> {
-    /// Makes `apt/`, with the suite `stable` and the component `main`.
+    /// Creates the apt repository, with the suite `stable` and the component `main`.
     pub fn make_apt(&self, packages: &[PathBuf]) -> Result<(), String> {
         let all = self.fill(POOL, packages)?;
         let mut architectures: Vec<&str> =
@@ -66,7 +67,7 @@ impl Repositories<'_> {
         host::write(&top.join("zk-agent.sources"), &self.apt_source(url))
     }
 
-    /// Makes `dnf/`. With a key, the packages in it are signed too.
+    /// Creates the dnf repository. If there is a signing key, the packages are signed too.
     pub fn make_dnf(&self, packages: &[PathBuf]) -> Result<(), String> {
         let all = self.fill(PACKAGES, packages)?;
         if let Some(signer) = self.signer {
@@ -88,8 +89,8 @@ impl Repositories<'_> {
         host::write(&top.join("zk-agent.repo"), &text)
     }
 
-    /// The file for `/etc/apt/sources.list.d`. It holds the key, which then counts for this source
-    /// alone.
+    /// Returns the contents of the file for `/etc/apt/sources.list.d`. The public key is embedded,
+    /// so that apt trusts it only for this repository.
     fn apt_source(&self, url: &str) -> String {
         let mut text = format!("Types: deb\nURIs: {url}/apt\nSuites: stable\nComponents: main\n");
         let Some(signer) = self.signer else { return text + "Trusted: yes\n" };
@@ -100,7 +101,7 @@ impl Repositories<'_> {
         text
     }
 
-    /// Copies the earlier and the new packages into a folder, and returns the copies.
+    /// Copies the previous and new packages into a directory, and returns the paths of the copies.
     fn fill(&self, folder: &str, new: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
         let earlier = self.previous.map(|previous| stage::files(&previous.join(folder)));
         let earlier = earlier.transpose()?.unwrap_or_default();

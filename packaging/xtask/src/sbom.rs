@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::builder::{Builder, PROGRAMS};
 use crate::crates::{self, LinkedCrate};
 
-/// The reference of the release as a whole.
+/// The `bom-ref` that identifies the release as a whole.
 const RELEASE: &str = "release";
 
 /// Returns the document. `glibc_versions` are the versions in the images and the static zkctl.

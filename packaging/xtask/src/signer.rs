@@ -1,4 +1,4 @@
-//! Signatures by a key of the user's GnuPG keyring. The secret key never leaves gpg.
+//! Signs files with a key from the user's GnuPG keyring. The secret key never leaves gpg.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -6,19 +6,19 @@ use std::process::{Command, Stdio};
 use crate::tools::{self, Tool};
 use crate::{host, stage};
 
-/// The programs that signing needs.
+/// The programs required for signing.
 pub const TOOLS: &[Tool] = &[("gpg", "gnupg"), ("rpmsign", "rpm")];
 
-/// A key that can sign.
+/// A GnuPG key that has been verified to be usable for signing.
 pub struct Signer {
     fingerprint: String,
-    /// The public key, in ASCII armour.
+    /// The ASCII-armored public key.
     pub public: String,
 }
 
 impl Signer {
-    /// Finds the one secret key of this name, and signs with it once, so that a key that cannot
-    /// sign fails before the build.
+    /// Looks up the secret key that matches `name`, which must be unique. A test signature ensures
+    /// that an unusable key is reported before the build starts.
     pub fn new(name: &str) -> Result<Signer, String> {
         let unknown = |_| format!("--key {name}: gpg has no such secret key; gpg -K lists them");
         let listed = host::output(gpg().args(["--with-colons", "--list-secret-keys", "--", name]));
@@ -45,7 +45,7 @@ impl Signer {
         host::run(self.signing("--clearsign").arg("--output").arg(out).arg(file))
     }
 
-    /// Adds the signature to a package of rpm.
+    /// Signs an RPM package in place.
     pub fn sign_rpm(&self, package: &Path) -> Result<(), String> {
         let gpg = tools::find("gpg").ok_or("gpg is not installed")?;
         let mut sign = Command::new("rpmsign");

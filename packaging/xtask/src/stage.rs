@@ -1,4 +1,5 @@
-//! Shared by `cargo xtask deb`, `rpm` and `tarball`: all packaged files, laid out as on a host.
+//! Arranges all packaged files in their installed layout, for `cargo xtask deb`, `rpm` and
+//! `tarball`.
 //!
 //! Binaries and shared objects keep their debug information; the packaging splits it off.
 
@@ -12,13 +13,13 @@ use crate::{capi, crates, documentation, dropin, host, library, licences};
 pub struct Layout {
     /// The prefix in the pkg-config file.
     pub prefix: &'static str,
-    /// Libraries, below `/usr`.
+    /// The library directory, relative to `/usr`.
     pub libdir: String,
     /// The directory of systemd units, or `None` to leave out the service and its configuration.
     pub units: Option<&'static str>,
-    /// Completions for zsh.
+    /// The directory for zsh completions.
     pub zsh: &'static str,
-    /// The package of headers.
+    /// The name of the package that contains the headers.
     pub development: &'static str,
     /// The name of a package's README.
     pub readme: &'static str,
@@ -94,7 +95,7 @@ pub fn add_licenses(layout: &Layout, out: &Path, builder: &Builder) -> Result<()
     Ok(())
 }
 
-/// The version of the data directory format, which the package scripts check before a downgrade.
+/// Returns the data format version, which the package scripts check before a downgrade.
 pub fn format(root: &Path) -> Result<String, String> {
     let file = root.join("agent/src/disk/directory/identity.rs");
     let text = host::read(&file)?;
@@ -110,7 +111,7 @@ struct Stage<'a> {
 }
 
 impl Stage<'_> {
-    /// Copies a file, with its mode, into a folder of the tree.
+    /// Copies a file into a directory of the staging tree, preserving its mode.
     fn put(&self, from: &Path, folder: &str) -> Result<(), String> {
         let folder = self.out.join(folder);
         host::folder(&folder)?;
@@ -146,8 +147,8 @@ impl Stage<'_> {
                 "sysusers" => {
                     self.write(&host::read(&file)?, "usr/lib/sysusers.d/zk-agent.conf")?;
                 }
-                // Settings that older systemds do not know: the generator links them in where they
-                // work.
+                // Older versions of systemd do not support these settings, so the generator enables
+                // them only where they work.
                 "conf" => self.put(&file, "usr/lib/zk-agent")?,
                 "generator" => {
                     let folder = self.out.join("usr/lib/systemd/system-generators");
@@ -213,7 +214,7 @@ impl Stage<'_> {
     }
 }
 
-/// The files of a folder, by name.
+/// Returns the files in a directory, sorted by name.
 pub fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let entries = std::fs::read_dir(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
@@ -222,7 +223,7 @@ pub fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(files)
 }
 
-/// Copies the packages of one kind to `out`, and removes the older ones there.
+/// Copies the packages with the extension `kind` to `out`, after removing any old ones there.
 pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
     host::folder(out)?;
     let packages = |folder: &Path| -> Result<Vec<PathBuf>, String> {

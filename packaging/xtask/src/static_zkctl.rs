@@ -1,4 +1,5 @@
-//! The archive of the static zkctl, which `packaging/link/cc` has linked beside the packaged one.
+//! Archives the statically linked zkctl, which `packaging/link/cc` produces during the normal
+//! build.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,7 +8,7 @@ use crate::builder::Builder;
 use crate::host::WorkDir;
 use crate::{crates, host, licences, stage, tarball};
 
-/// The text of the C library's licence, where Debian has it.
+/// The path of the glibc license text on Debian.
 const LGPL: &str = "/usr/share/common-licenses/LGPL-2.1";
 
 /// Returns the version of this machine's C library, if a static program can be shipped with it.
@@ -22,7 +23,7 @@ pub fn glibc() -> Result<String, String> {
     Ok(version.trim().trim_start_matches("glibc ").to_owned())
 }
 
-/// Packs the program and its licences into the folder `out`.
+/// Writes an archive of the program and its licenses to the directory `out`.
 pub fn pack(binaries: &Path, out: &Path, builder: &Builder) -> Result<(), String> {
     let Builder { root, target, .. } = builder;
     let version = env!("CARGO_PKG_VERSION");
@@ -43,8 +44,8 @@ pub fn pack(binaries: &Path, out: &Path, builder: &Builder) -> Result<(), String
     tarball::compress(work.path(), &name, out, root).map(drop)
 }
 
-/// The static program that was linked from the same objects as `binaries/zkctl`. cargo keeps the
-/// results of several builds in `deps`, so the one with the same bytes is looked for.
+/// Returns the static program that was linked from the same objects as `binaries/zkctl`. Cargo
+/// keeps the output of several builds in `deps`, so the right build is identified by its contents.
 fn twin(binaries: &Path) -> Result<PathBuf, String> {
     let packaged = binaries.join("zkctl");
     let bytes = std::fs::read(&packaged).map_err(|e| format!("{}: {e}", packaged.display()))?;

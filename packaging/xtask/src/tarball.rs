@@ -12,7 +12,7 @@ use crate::stage::{self, Layout};
 use crate::tools::{self, Tool};
 use crate::{elf, host};
 
-/// The programs that creating an archive needs.
+/// The programs required to create an archive.
 pub const TOOLS: &[Tool] = &[("strip", "binutils"), ("tar", "tar"), ("gzip", "gzip")];
 
 #[derive(clap::Args)]

@@ -37,7 +37,7 @@ impl Toolchain {
         Ok(toolchain)
     }
 
-    /// The architecture that was selected with `--arch`.
+    /// Returns the architecture that was selected with `--arch`.
     pub fn release_architecture(&self) -> Option<Architecture> {
         match self {
             Toolchain::Host => None,
@@ -49,22 +49,22 @@ impl Toolchain {
         self.release_architecture().map_or_else(Architecture::host, Ok)
     }
 
-    /// The name of the architecture in file names.
+    /// Returns the architecture name used in file names.
     pub fn machine(&self) -> &'static str {
         self.release_architecture().map_or(std::env::consts::ARCH, Architecture::machine)
     }
 
-    /// Whether this machine can run the output without an emulator.
+    /// Returns whether this machine can run the output without an emulator.
     pub fn is_native(&self) -> bool {
         self.machine() == std::env::consts::ARCH
     }
 
-    /// The additional programs that are needed to package the output.
+    /// Returns the additional programs that are needed to package the output.
     pub fn packaging_tools(&self) -> &'static [Tool] {
         if self.is_native() { &[] } else { tools::ARM64 }
     }
 
-    /// The path of `cargo` or `rustc`.
+    /// Returns the path of `cargo` or `rustc`.
     pub fn rust_tool(&self, name: &str) -> PathBuf {
         match self {
             Toolchain::Host => {
@@ -74,7 +74,7 @@ impl Toolchain {
         }
     }
 
-    /// The path of `cc` or of a program from binutils.
+    /// Returns the path of `cc` or of a program from binutils.
     pub fn c_tool(&self, name: &str) -> PathBuf {
         match self {
             Toolchain::Host => name.into(),

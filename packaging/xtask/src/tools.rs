@@ -1,28 +1,29 @@
-//! The programs that a task needs. They are looked for first, so that a long build does not end in
-//! a missing one.
+//! Checks that the programs a task needs are installed, so that a missing program is reported
+//! before a long build.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-/// A program, and the Debian package that has it.
+/// A program and the Debian package that provides it.
 pub type Tool = (&'static str, &'static str);
 
-/// For the programs and the C libraries.
+/// The tools required to build the programs and the C libraries.
 pub const BUILD: &[Tool] = &[("cc", "gcc"), ("ar", "binutils"), ("objcopy", "binutils")];
 
-/// For `cargo xtask deb`, besides [`BUILD`].
+/// The tools that `cargo xtask deb` requires in addition to [`BUILD`].
 pub const DEB: &[Tool] =
     &[("dh", "debhelper"), ("dpkg-buildpackage", "dpkg-dev"), ("make", "make")];
 
-/// For `cargo xtask rpm`, besides [`BUILD`].
+/// The tools that `cargo xtask rpm` requires in addition to [`BUILD`].
 pub const RPM: &[Tool] =
     &[("rpmbuild", "rpm"), ("debugedit", "debugedit"), ("eu-strip", "elfutils")];
 
-/// For packaging arm64 files on x86-64. zkctl has to run, because it generates its own manual page.
+/// The tools required to package arm64 files on x86-64. The emulator runs zkctl, which generates
+/// its own manual page.
 pub const ARM64: &[Tool] =
     &[("qemu-aarch64", "qemu-user"), ("aarch64-linux-gnu-strip", "binutils-aarch64-linux-gnu")];
 
-/// The file that runs when a program is called by its name.
+/// Searches `PATH` for an executable.
 pub fn find(program: &str) -> Option<PathBuf> {
     let folders = std::env::var_os("PATH")?;
     std::env::split_paths(&folders).map(|folder| folder.join(program)).find(|file| {
