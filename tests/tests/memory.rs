@@ -84,7 +84,8 @@ fn watches_are_small(driver: &mut Driver) {
 /// Requests that are too many, and such that are too large; how many of each are too many.
 fn floods() -> [(Vec<u8>, usize); 2] {
     let large = format!("/{}", "x".repeat(100_000));
-    let (small, large) = (record::path_watch("/", false), record::path_watch(&large, false));
+    let small = record::path_watch("/", false);
+    let large = record::path_watch(&large, false);
     [(small, WAITING_MAX + 2), (large, WAITING_BYTES_MAX / 100_000 + 2)]
 }
 

@@ -43,7 +43,8 @@ fn run(overrides: &[(&str, &str)]) -> Running {
     // The last value of a key counts.
     let overrides = all.iter().chain(overrides).map(|&(k, v)| (k.into(), v.into())).collect();
     let source = Source { overrides, ..Source::default() };
-    let ((visits, visitors), (bell, rung)) = (channel::<Visit>(), UnixStream::pair().unwrap());
+    let (visits, visitors) = channel::<Visit>();
+    let (bell, rung) = UnixStream::pair().unwrap();
     let thread = std::thread::spawn(move || {
         let settings = settings::load(&source).unwrap();
         let mut server = assemble(&source, settings, Signals::open().unwrap()).unwrap();

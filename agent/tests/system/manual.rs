@@ -53,7 +53,8 @@ fn row(key: &Key, name: &str, about: &str) -> String {
 }
 
 fn other_keys() -> String {
-    let (mut text, mut last) = (String::new(), "");
+    let mut text = String::new();
+    let mut last = "";
     for (heading, part, rows) in SECTIONS {
         if std::mem::replace(&mut last, heading) != *heading {
             text += &format!("\n### {heading}\n\n{HEAD}");
@@ -97,8 +98,8 @@ fn metrics() -> String {
 /// Compares the part of a page after `<!-- generated: NAME -->` with a text, or writes it.
 fn generate(page: &str, name: &str, text: &str) {
     let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
-    let (old, marker) =
-        (std::fs::read_to_string(&path).unwrap(), format!("<!-- generated: {name} -->\n"));
+    let old = std::fs::read_to_string(&path).unwrap();
+    let marker = format!("<!-- generated: {name} -->\n");
     let (before, rest) = old.split_once(&marker).expect("the marker");
     let (_, after) = rest.split_once("<!-- end -->").expect("its end");
     let new = format!("{before}{marker}\n{}\n\n<!-- end -->{after}", text.trim());

@@ -88,14 +88,16 @@ struct Talk {
 impl Talk {
     fn new(client: &Client, server: &Server, cut: Cut, seed: u64) -> Talk {
         let client = client.open("zk1.example").unwrap();
-        let (up, down) = (Line::new(cut, seed), Line::new(cut, seed + 1000));
+        let up = Line::new(cut, seed);
+        let down = Line::new(cut, seed + 1000);
         Talk { client, server: server.open(), up, down }
     }
 
     /// Lets both ends read and write until the line is quiet. Returns what the client and the
     /// server read, or the first error of each.
     fn settle(&mut self) -> (io::Result<Vec<u8>>, io::Result<Vec<u8>>) {
-        let (mut from_server, mut from_client) = (Ok(Vec::new()), Ok(Vec::new()));
+        let mut from_server = Ok(Vec::new());
+        let mut from_client = Ok(Vec::new());
         let mut quiet = 0;
         while quiet < 50 {
             let before = (self.up.bytes.len(), self.down.bytes.len());
@@ -114,9 +116,10 @@ impl Talk {
         let mut sent = 0;
         let mut arrived = Vec::new();
         while arrived.len() < bytes.len() {
-            let (from, to, line) = match up {
-                true => (&mut self.client, &mut self.server, &mut self.up),
-                false => (&mut self.server, &mut self.client, &mut self.down),
+            let (from, to, line) = if up {
+                (&mut self.client, &mut self.server, &mut self.up)
+            } else {
+                (&mut self.server, &mut self.client, &mut self.down)
             };
             match from.write(line, &bytes[sent..]) {
                 Ok(count) => sent += count,
@@ -204,7 +207,8 @@ impl Issuing {
 
 fn settings(identity: Option<Identity>, trusted: &[&CertificateDer<'static>]) -> Settings {
     let (chain, key) = identity.into_iter().unzip::<_, _, _, Vec<_>>();
-    let (key, trusted) = (key.into_iter().next(), trusted.iter().copied().cloned().collect());
+    let key = key.into_iter().next();
+    let trusted = trusted.iter().copied().cloned().collect();
     Settings { chain, key, trusted, clients: ClientCertificates::None, ..Settings::default() }
 }
 
@@ -257,7 +261,8 @@ fn server_settings(ca: &Issuing, clients: ClientCertificates, protocol: &str) ->
 
 /// A connection over a whole line, as far as it comes by itself, and what each end read.
 fn meet(client: &Settings, server: &Settings) -> (Talk, io::Result<Vec<u8>>, io::Result<Vec<u8>>) {
-    let (client, server) = (Client::new(client).unwrap(), Server::new(server).unwrap());
+    let client = Client::new(client).unwrap();
+    let server = Server::new(server).unwrap();
     let mut talk = Talk::new(&client, &server, Cut::Whole, 1);
     let (from_server, from_client) = talk.settle();
     (talk, from_server, from_client)
@@ -467,7 +472,8 @@ fn the_name_that_was_dialled_must_fit() {
 /// What a server answers to raw bytes, and its error.
 fn answer(settings: &Settings, greeting: &[u8]) -> (Vec<u8>, io::Error) {
     let mut server = Server::new(settings).unwrap().open();
-    let (mut up, mut down) = (Line::new(Cut::Whole, 1), Line::new(Cut::Whole, 1));
+    let mut up = Line::new(Cut::Whole, 1);
+    let mut down = Line::new(Cut::Whole, 1);
     up.write_all(greeting).unwrap();
     let error = server.read(&mut up, &mut [0; 100]).unwrap_err();
     server.flush(&mut down).unwrap();

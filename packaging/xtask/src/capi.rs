@@ -51,13 +51,13 @@ const SECTIONS: &[(&str, &str)] = &[
 /// Writes `include/zkclient.h`, or with `--check` fails if it is stale.
 pub fn header(check: bool, root: &Path) -> Result<(), String> {
     let file = root.join("include/zkclient.h");
-    let made = make_header(root)?;
+    let generated = make_header(root)?;
     if !check {
-        return host::write(&file, &made);
+        return host::write(&file, &generated);
     }
-    let there = std::fs::read_to_string(&file)
+    let committed = std::fs::read_to_string(&file)
         .map_err(|error| format!("{}: {error}; cargo xtask header makes it", file.display()))?;
-    if there != made {
+    if committed != generated {
         return Err(format!("{} is stale: run cargo xtask header", file.display()));
     }
     Ok(())
@@ -88,18 +88,21 @@ fn make_header(root: &Path) -> Result<String, String> {
 
 /// Inserts the section headings and replaces `@CONTENTS@` with a table of contents.
 fn with_sections(header: &str) -> Result<String, String> {
-    let (mut done, mut rest, mut contents) = (String::new(), header, Vec::new());
+    let mut output = String::new();
+    let mut rest = header;
+    let mut contents = Vec::new();
     for (number, (first, heading)) in (1..).zip(SECTIONS) {
         // An item begins with its comment, after an empty line.
-        let begin = rest.find(first).and_then(|at| rest[..at].rfind("\n\n")).ok_or_else(|| {
-            format!("the header has no {first:?} to begin {heading:?}; correct SECTIONS")
-        })?;
+        let begin =
+            rest.find(first).and_then(|offset| rest[..offset].rfind("\n\n")).ok_or_else(|| {
+                format!("the header has no {first:?} to begin {heading:?}; correct SECTIONS")
+            })?;
         let rule = "=".repeat(90);
-        done += &format!("{}\n\n// {rule}\n// {number}. {heading}\n// {rule}", &rest[..begin]);
+        output += &format!("{}\n\n// {rule}\n// {number}. {heading}\n// {rule}", &rest[..begin]);
         rest = &rest[begin..];
         contents.push(format!(" *   {number:2}. {heading}"));
     }
-    Ok((done + rest).replace("@CONTENTS@", &contents.join("\n")))
+    Ok((output + rest).replace("@CONTENTS@", &contents.join("\n")))
 }
 
 /// The options of a build of the C library.

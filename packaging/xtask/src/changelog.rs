@@ -23,21 +23,23 @@ impl Changelog {
     /// timestamp of the newest existing entry.
     pub fn load(root: &Path, version: Option<&str>) -> Result<Changelog, String> {
         let mut text = host::read(&root.join("packaging/deb/changelog"))?;
-        let odd = |what: &str| format!("packaging/deb/changelog: {what}");
-        let ours = env!("CARGO_PKG_VERSION");
-        if !text.starts_with(&format!("zk-agent ({ours}-")) {
-            return Err(odd(&format!("the newest entry is not of version {ours}")));
+        let invalid = |what: &str| format!("packaging/deb/changelog: {what}");
+        let crate_version = env!("CARGO_PKG_VERSION");
+        if !text.starts_with(&format!("zk-agent ({crate_version}-")) {
+            return Err(invalid(&format!("the newest entry is not of version {crate_version}")));
         }
         let trailer = text.lines().find(|line| line.starts_with(" -- "));
-        let trailer = trailer.ok_or_else(|| odd("an entry without its last line"))?.to_owned();
+        let trailer = trailer.ok_or_else(|| invalid("an entry without its last line"))?.to_owned();
         if let Some(version) = version {
             let head = format!("zk-agent ({version}) unstable; urgency=medium");
             text = format!("{head}\n\n  * The same source once more.\n\n{trailer}\n\n{text}");
         }
         let full = text.split(['(', ')']).nth(1).unwrap_or_default();
-        let split = full.rsplit_once('-').ok_or_else(|| odd("a version without a revision"))?;
-        let (version, release) = (split.0.to_owned(), split.1.to_owned());
-        let time = trailer.split_once(">  ").ok_or_else(|| odd("a last line without a time"))?.1;
+        let split = full.rsplit_once('-').ok_or_else(|| invalid("a version without a revision"))?;
+        let version = split.0.to_owned();
+        let release = split.1.to_owned();
+        let time =
+            trailer.split_once(">  ").ok_or_else(|| invalid("a last line without a time"))?.1;
         let seconds = date(time, "+%s")?;
         let day = date(time, "+%Y-%m-%d")?;
         Ok(Changelog { text, version, release, seconds, day })
@@ -45,20 +47,22 @@ impl Changelog {
 
     /// Converts the entries to the format of the `%changelog` section in an RPM spec file.
     pub fn of_a_spec(&self) -> Result<String, String> {
-        let (mut spec, mut points, mut version) = (String::new(), String::new(), "");
+        let mut spec = String::new();
+        let mut bullets = String::new();
+        let mut version = "";
         for line in self.text.lines() {
             if let Some(rest) = line.strip_prefix("zk-agent (") {
                 version = rest.split(')').next().unwrap_or_default();
-            } else if let Some(point) = line.strip_prefix("  * ") {
-                points.push_str(&format!("- {point}\n"));
+            } else if let Some(bullet) = line.strip_prefix("  * ") {
+                bullets.push_str(&format!("- {bullet}\n"));
             } else if let Some(rest) = line.strip_prefix("    ") {
-                points.push_str(&format!("  {rest}\n"));
-            } else if let Some((who, time)) =
+                bullets.push_str(&format!("  {rest}\n"));
+            } else if let Some((author, time)) =
                 line.strip_prefix(" -- ").and_then(|rest| rest.split_once(">  "))
             {
                 let day = date(time, "+%a %b %d %Y")?;
-                spec.push_str(&format!("* {day} {who}> - {version}\n{points}\n"));
-                points.clear();
+                spec.push_str(&format!("* {day} {author}> - {version}\n{bullets}\n"));
+                bullets.clear();
             }
         }
         Ok(spec)

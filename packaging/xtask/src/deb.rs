@@ -50,11 +50,14 @@ fn prepare(builder: &Builder, changelog: &Changelog, source: &Path) -> Result<()
     let preinst = debian.join("zk-agent.preinst");
     let text = host::read(&preinst)?.replace("@FORMAT@", &stage::format(root)?);
     host::write(&preinst, &text)?;
-    let ours = host::read(&debian.join("copyright"))?;
+    let copyright = host::read(&debian.join("copyright"))?;
     let linked = crates::linked([builder])?;
     for (package, name) in crates::by_package(DEVELOPMENT_PACKAGE) {
-        let theirs = licences::third_parties(&linked, name, true)?;
-        host::write(&debian.join(format!("{package}.copyright")), &format!("{ours}\n{theirs}"))?;
+        let third_party_notice = licences::third_parties(&linked, name, true)?;
+        host::write(
+            &debian.join(format!("{package}.copyright")),
+            &format!("{copyright}\n{third_party_notice}"),
+        )?;
     }
     let multiarch = match builder.toolchain.release_architecture() {
         Some(architecture) => architecture.multiarch(),

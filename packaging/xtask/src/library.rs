@@ -55,9 +55,9 @@ impl Library<'_> {
     /// Links the static library as one object in which only the exported names are global, so that
     /// Rust's symbols cannot clash in a program that contains other Rust code.
     pub fn link_static(&self, out: &Path, work: &Path) -> Result<(), String> {
-        let whole = work.join(format!("{}.o", self.name));
+        let combined = work.join(format!("{}.o", self.name));
         let mut cc = Command::new(self.toolchain.c_tool("cc"));
-        cc.args(["-r", "-nostdlib", "-Wl,--gc-sections", "-o"]).arg(&whole);
+        cc.args(["-r", "-nostdlib", "-Wl,--gc-sections", "-o"]).arg(&combined);
         for name in self.names {
             cc.arg(format!("-Wl,-u,{name}"));
         }
@@ -70,12 +70,14 @@ impl Library<'_> {
                 .arg("--strip-debug")
                 // Embedded bitcode makes other tools look for a plugin.
                 .args(["--remove-section=.llvmbc", "--remove-section=.llvmcmd"])
-                .arg(&whole),
+                .arg(&combined),
         )?;
         let library = out.join(format!("lib{}.a", self.name));
         // `ar` would add to an existing archive.
         let _ = std::fs::remove_file(&library);
-        host::run(Command::new(self.toolchain.c_tool("ar")).arg("rcsD").arg(&library).arg(&whole))
+        host::run(
+            Command::new(self.toolchain.c_tool("ar")).arg("rcsD").arg(&library).arg(&combined),
+        )
     }
 
     /// Returns the linker version script that limits the exported symbols.

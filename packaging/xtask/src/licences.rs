@@ -12,18 +12,24 @@ use crate::{builder, host};
 /// Returns the third-party notice for the crate `name`, which lists every linked crate and each
 /// distinct license text. Set `omit_apache` for systems that ship a shared copy of the Apache
 /// license.
-pub fn third_parties(crates: &LinkedCrates, name: &str, common: bool) -> Result<String, String> {
-    let crates =
-        crates.values().filter(|part| part.checksum.is_some() && part.linked_into.contains(name));
+pub fn third_parties(
+    crates: &LinkedCrates,
+    name: &str,
+    omit_apache: bool,
+) -> Result<String, String> {
+    let crates = crates
+        .values()
+        .filter(|linked| linked.checksum.is_some() && linked.linked_into.contains(name));
     let mut text = String::from(
-        "It holds, linked into it, the standard library of Rust (MIT or Apache-2.0) and these crates:\n\n",
+        "It holds, linked into it, the standard library of Rust (MIT or Apache-2.0) and these \
+         crates:\n\n",
     );
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for part in crates {
-        let LinkedCrate { name, version, license, .. } = part;
+    for linked in crates {
+        let LinkedCrate { name, version, license, .. } = linked;
         let _ = writeln!(text, "  {name} {version}: {license}");
-        let folder = unpacked(part)?;
-        for words in shown(&folder, common)? {
+        let folder = source_directory(linked)?;
+        for words in license_texts(&folder, omit_apache)? {
             texts.entry(words).or_default().push(format!("{name} {version}"));
         }
     }
@@ -39,8 +45,8 @@ pub fn third_parties(crates: &LinkedCrates, name: &str, common: bool) -> Result<
     Ok(text)
 }
 
-fn unpacked(part: &LinkedCrate) -> Result<PathBuf, String> {
-    let name = format!("{}-{}", part.name, part.version);
+fn source_directory(linked: &LinkedCrate) -> Result<PathBuf, String> {
+    let name = format!("{}-{}", linked.name, linked.version);
     let places = builder::registries()?.into_iter().map(|registry| registry.join(&name));
     places
         .into_iter()
@@ -49,24 +55,24 @@ fn unpacked(part: &LinkedCrate) -> Result<PathBuf, String> {
 }
 
 /// Returns the license texts in a crate's directory, preferring MIT if the crate offers a choice.
-fn shown(folder: &Path, common: bool) -> Result<Vec<String>, String> {
+fn license_texts(folder: &Path, omit_apache: bool) -> Result<Vec<String>, String> {
     let entries = std::fs::read_dir(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
     let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
     files.sort();
-    let named = |words: &[&str], file: &Path| {
+    let name_contains = |words: &[&str], file: &Path| {
         let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         words.iter().any(|word| name.contains(word)) && file.is_file()
     };
     let all = ["license", "licence", "copying", "unlicense", "copyright", "notice"];
-    files.retain(|file| named(&all, file));
-    if files.iter().any(|file| named(&["mit"], file)) {
-        files.retain(|file| !named(&["apache", "unlicense"], file));
+    files.retain(|file| name_contains(&all, file));
+    if files.iter().any(|file| name_contains(&["mit"], file)) {
+        files.retain(|file| !name_contains(&["apache", "unlicense"], file));
     }
     let mut texts = Vec::new();
     for file in files {
         let words = host::read(&file)?;
         let apache = words.contains("Version 2.0, January 2004");
-        if !(common && apache) {
+        if !(omit_apache && apache) {
             texts.push(words.trim_end().to_owned());
         }
     }

@@ -156,10 +156,12 @@ fn run_task(task: Task) -> Result<(), String> {
         Task::Soak { seconds, znodes } => soak(seconds, znodes, &host_builder),
         Task::Bench { options } => bench::run(&options, &host_builder),
         Task::Header { check } => capi::header(check, &root),
-        Task::Release(options) => options
-            .builders(&root, &target)?
-            .iter()
-            .try_for_each(|builder| builder.programs().map(drop)),
+        Task::Release(options) => {
+            for builder in options.builders(&root, &target)? {
+                builder.programs()?;
+            }
+            Ok(())
+        }
         Task::Capi(options) => capi::run(options, &root, &target),
         Task::Dropin(options) => dropin::run(options, &root, &target),
         Task::Deb(options) => deb::run(options, &root, &target),

@@ -6,7 +6,7 @@ use zk_config::keys::{self, Key, Preset, Support};
 pub fn filled(page: &str, date: &str) -> String {
     let (used, unused): (Vec<Key>, Vec<Key>) =
         keys::all().partition(|key| key.support == Support::Honoured);
-    let unused: Vec<String> = unused.iter().map(|key| escaped(key.name)).collect();
+    let unused: Vec<String> = unused.iter().map(|key| to_roff(key.name)).collect();
     page.replace("@VERSION@", env!("CARGO_PKG_VERSION"))
         .replace("@DATE@", date)
         .replace("@KEYS@", used.iter().map(paragraph).collect::<String>().trim_end())
@@ -21,24 +21,24 @@ fn paragraph(key: &Key) -> String {
     let mark = if key.reloads { " (reload)" } else { "" };
     format!(
         ".TP\n.B {}{mark}\n{}. Default: {}.\n",
-        escaped(key.name),
-        escaped(key.about),
-        escaped(default)
+        to_roff(key.name),
+        to_roff(key.about),
+        to_roff(default)
     )
 }
 
 /// Converts Markdown text to escaped roff.
-fn escaped(cell: &str) -> String {
+fn to_roff(markdown: &str) -> String {
     let mut text = String::new();
-    let mut rest = cell;
+    let mut rest = markdown;
     // Keep only the text of a link.
     while let Some((before, after)) = rest.split_once('[') {
-        let words = after
+        let label = after
             .split_once("](")
-            .and_then(|(words, after)| after.split_once(')').map(|(_, after)| (words, after)));
-        let Some((words, after)) = words else { break };
+            .and_then(|(label, after)| after.split_once(')').map(|(_, after)| (label, after)));
+        let Some((label, after)) = label else { break };
         text.push_str(before);
-        text.push_str(words);
+        text.push_str(label);
         rest = after;
     }
     text.push_str(rest);
@@ -52,9 +52,9 @@ mod tests {
 
     #[test]
     fn cells_lose_their_markdown() {
-        assert_eq!(escaped("as `-1` in [TLS](SECURITY.md)"), "as \\-1 in TLS");
-        assert_eq!(escaped(".x"), "\\&.x");
-        assert_eq!(escaped("a [b"), "a [b");
+        assert_eq!(to_roff("as `-1` in [TLS](SECURITY.md)"), "as \\-1 in TLS");
+        assert_eq!(to_roff(".x"), "\\&.x");
+        assert_eq!(to_roff("a [b"), "a [b");
     }
 
     #[test]

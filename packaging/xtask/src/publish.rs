@@ -98,7 +98,9 @@ fn check(options: &PublishOptions) -> Result<(), String> {
         return Err(format!("--out {}: not an empty folder", out.display()));
     }
     for (folder, kind) in [(&options.debs, "deb"), (&options.rpms, "rpm")] {
-        folder.as_deref().map(|folder| packages(folder, kind)).transpose()?;
+        if let Some(folder) = folder {
+            packages(folder, kind)?;
+        }
     }
     Ok(())
 }

@@ -36,9 +36,11 @@ pub struct Repositories<'a> {
 impl Repositories<'_> {
     /// Creates the apt repository, with the suite `stable` and the component `main`.
     pub fn make_apt(&self, packages: &[PathBuf]) -> Result<(), String> {
-        let all = self.fill(POOL, packages)?;
-        let mut architectures: Vec<&str> =
-            all.iter().filter_map(|file| file.file_stem()?.to_str()?.rsplit('_').next()).collect();
+        let published = self.copy_packages(POOL, packages)?;
+        let mut architectures: Vec<&str> = published
+            .iter()
+            .filter_map(|file| file.file_stem()?.to_str()?.rsplit('_').next())
+            .collect();
         architectures.sort_unstable();
         architectures.dedup();
         let top = self.out.join("apt");
@@ -69,9 +71,11 @@ impl Repositories<'_> {
 
     /// Creates the dnf repository. If there is a signing key, the packages are signed too.
     pub fn make_dnf(&self, packages: &[PathBuf]) -> Result<(), String> {
-        let all = self.fill(PACKAGES, packages)?;
+        let published = self.copy_packages(PACKAGES, packages)?;
         if let Some(signer) = self.signer {
-            all.iter().try_for_each(|package| signer.sign_rpm(package))?;
+            for package in &published {
+                signer.sign_rpm(package)?;
+            }
         }
         let top = self.out.join("dnf");
         let mut index = Command::new("createrepo_c");
@@ -102,7 +106,7 @@ impl Repositories<'_> {
     }
 
     /// Copies the previous and new packages into a directory, and returns the paths of the copies.
-    fn fill(&self, folder: &str, new: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
+    fn copy_packages(&self, folder: &str, new: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
         let earlier = self.previous.map(|previous| stage::files(&previous.join(folder)));
         let earlier = earlier.transpose()?.unwrap_or_default();
         let folder = self.out.join(folder);

@@ -21,28 +21,29 @@ impl Signer {
     /// that an unusable key is reported before the build starts.
     pub fn new(name: &str) -> Result<Signer, String> {
         let unknown = |_| format!("--key {name}: gpg has no such secret key; gpg -K lists them");
-        let listed = host::output(gpg().args(["--with-colons", "--list-secret-keys", "--", name]));
-        let listed = listed.map_err(unknown)?;
-        if listed.lines().filter(|line| line.starts_with("sec:")).count() > 1 {
+        let listing = host::output(gpg().args(["--with-colons", "--list-secret-keys", "--", name]));
+        let listing = listing.map_err(unknown)?;
+        if listing.lines().filter(|line| line.starts_with("sec:")).count() > 1 {
             return Err(format!("--key {name}: several keys have this name; give a fingerprint"));
         }
-        let fingerprint = listed.lines().find_map(|line| line.strip_prefix("fpr:"));
+        let fingerprint = listing.lines().find_map(|line| line.strip_prefix("fpr:"));
         let fingerprint = fingerprint.ok_or("gpg lists no fingerprint")?.replace(':', "");
         let public = host::output(gpg().args(["--armor", "--export", &fingerprint]))?;
         let signer = Signer { fingerprint, public };
-        let tried = host::output(signer.signing("--detach-sign").stdin(Stdio::null()));
-        tried.map_err(|error| format!("--key {name}: this key cannot sign: {error}"))?;
+        let test_signature =
+            host::output(signer.sign_command("--detach-sign").stdin(Stdio::null()));
+        test_signature.map_err(|error| format!("--key {name}: this key cannot sign: {error}"))?;
         Ok(signer)
     }
 
     /// Writes the signature of `file` into `out`.
     pub fn sign_detached(&self, file: &Path, out: &Path) -> Result<(), String> {
-        host::run(self.signing("--detach-sign").arg("--output").arg(out).arg(file))
+        host::run(self.sign_command("--detach-sign").arg("--output").arg(out).arg(file))
     }
 
     /// Writes the text of `file` with its signature into `out`.
     pub fn sign_inline(&self, file: &Path, out: &Path) -> Result<(), String> {
-        host::run(self.signing("--clearsign").arg("--output").arg(out).arg(file))
+        host::run(self.sign_command("--clearsign").arg("--output").arg(out).arg(file))
     }
 
     /// Signs an RPM package in place.
@@ -55,10 +56,10 @@ impl Signer {
         stage::run_packer(sign.arg(package), "rpm")
     }
 
-    fn signing(&self, how: &str) -> Command {
+    fn sign_command(&self, operation: &str) -> Command {
         let mut command = gpg();
         command.args(["--local-user", &self.fingerprint, "--digest-algo", "SHA256"]);
-        command.args(["--armor", how]);
+        command.args(["--armor", operation]);
         command
     }
 }

@@ -66,17 +66,17 @@ pub fn make(layout: &Layout, out: &Path, builder: &Builder) -> Result<(), String
     let stage = Stage { layout, out, root };
     stage.drop_in(builder)?;
     for name in PROGRAMS {
-        stage.put(&bin.join(name), "usr/bin")?;
+        stage.install(&bin.join(name), "usr/bin")?;
     }
     stage.completions(builder, &bin.join("zkctl"))?;
     stage.manuals(builder, &bin.join("zkctl"))?;
     if let Some(units) = layout.units {
         stage.systemd(units)?;
-        stage.put(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
+        stage.install(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
         let needrestart = host::read(&root.join("packaging/config/needrestart.conf"))?;
         stage.write(&needrestart, "etc/needrestart/conf.d/zk-agent.conf")?;
         for script in files(&root.join("packaging/lib"))? {
-            stage.put(&script, "usr/lib/zk-agent")?;
+            stage.install(&script, "usr/lib/zk-agent")?;
         }
     }
     stage.documents()
@@ -88,7 +88,7 @@ pub fn add_licenses(layout: &Layout, out: &Path, builder: &Builder) -> Result<()
     let linked = crates::linked([builder])?;
     for (package, name) in crates::by_package(layout.development) {
         let directory = format!("usr/share/licenses/{package}");
-        stage.put(&builder.root.join("LICENSE"), &directory)?;
+        stage.install(&builder.root.join("LICENSE"), &directory)?;
         let notice = licences::third_parties(&linked, name, false)?;
         stage.write(&notice, &format!("{directory}/THIRD-PARTIES"))?;
     }
@@ -112,7 +112,7 @@ struct Stage<'a> {
 
 impl Stage<'_> {
     /// Copies a file into a directory of the staging tree, preserving its mode.
-    fn put(&self, from: &Path, folder: &str) -> Result<(), String> {
+    fn install(&self, from: &Path, folder: &str) -> Result<(), String> {
         let folder = self.out.join(folder);
         host::folder(&folder)?;
         let name = from.file_name().ok_or_else(|| format!("{} is not a file", from.display()))?;
@@ -132,7 +132,7 @@ impl Stage<'_> {
         let folder = format!("usr/{}/zkclient-compat", self.layout.libdir);
         for name in ["libzookeeper_mt.so.2", "libzookeeper_st.so.2"] {
             let file = format!("{name}.0.0");
-            self.put(&linked.join(&file), &folder)?;
+            self.install(&linked.join(&file), &folder)?;
             host::alias(&self.out.join(&folder), &file, name)?;
         }
         Ok(())
@@ -143,19 +143,19 @@ impl Stage<'_> {
         for file in files(&self.root.join("systemd"))? {
             let extension = file.extension().unwrap_or_default().to_string_lossy().into_owned();
             match extension.as_str() {
-                "catalog" => self.put(&file, "usr/lib/systemd/catalog")?,
+                "catalog" => self.install(&file, "usr/lib/systemd/catalog")?,
                 "sysusers" => {
                     self.write(&host::read(&file)?, "usr/lib/sysusers.d/zk-agent.conf")?;
                 }
                 // Older versions of systemd do not support these settings, so the generator enables
                 // them only where they work.
-                "conf" => self.put(&file, "usr/lib/zk-agent")?,
+                "conf" => self.install(&file, "usr/lib/zk-agent")?,
                 "generator" => {
                     let folder = self.out.join("usr/lib/systemd/system-generators");
                     host::folder(&folder)?;
                     host::copy(&file, &folder.join("zk-agent-generator"))?;
                 }
-                kind if units.contains(&kind) => self.put(&file, unit_directory)?,
+                kind if units.contains(&kind) => self.install(&file, unit_directory)?,
                 _ => {}
             }
         }
@@ -168,10 +168,10 @@ impl Stage<'_> {
             ("zsh", self.layout.zsh, "_zk-agent", "_NAME"),
             ("fish", "usr/share/fish/vendor_completions.d", "zk-agent.fish", "NAME.fish"),
         ] {
-            let of_agent = host::read(&self.root.join("packaging/completions").join(source))?;
-            let of_zkctl =
+            let agent_script = host::read(&self.root.join("packaging/completions").join(source))?;
+            let zkctl_script =
                 host::output(builder.toolchain.runner(zkctl)?.args(["completions", shell]))?;
-            for (program, text) in [("zk-agent", of_agent), ("zkctl", of_zkctl)] {
+            for (program, text) in [("zk-agent", agent_script), ("zkctl", zkctl_script)] {
                 self.write(&text, &format!("{folder}/{}", name.replace("NAME", program)))?;
             }
         }
@@ -234,11 +234,11 @@ pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
     for old in packages(out)? {
         std::fs::remove_file(&old).map_err(|error| format!("{}: {error}", old.display()))?;
     }
-    let made = packages(from)?;
-    if made.is_empty() {
+    let built = packages(from)?;
+    if built.is_empty() {
         return Err(format!("{} holds no .{kind}", from.display()));
     }
-    for file in made {
+    for file in built {
         let to = out.join(file.file_name().unwrap_or_default());
         host::copy(&file, &to)?;
         println!("{}", to.display());

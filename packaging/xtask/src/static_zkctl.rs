@@ -33,7 +33,7 @@ pub fn pack(binaries: &Path, out: &Path, builder: &Builder) -> Result<(), String
     host::folder(&folder)?;
     let mut strip = Command::new("strip");
     strip.args(["--remove-section=.comment", "-o"]).arg(folder.join("zkctl"));
-    host::run(strip.arg(twin(binaries)?))?;
+    host::run(strip.arg(static_binary(binaries)?))?;
     let readme = host::read(&root.join("packaging/config/static.README"))?;
     let readme = readme.replace("@VERSION@", version).replace("@GLIBC@", &glibc()?);
     host::write(&folder.join("README"), &readme)?;
@@ -46,7 +46,7 @@ pub fn pack(binaries: &Path, out: &Path, builder: &Builder) -> Result<(), String
 
 /// Returns the static program that was linked from the same objects as `binaries/zkctl`. Cargo
 /// keeps the output of several builds in `deps`, so the right build is identified by its contents.
-fn twin(binaries: &Path) -> Result<PathBuf, String> {
+fn static_binary(binaries: &Path) -> Result<PathBuf, String> {
     let packaged = binaries.join("zkctl");
     let bytes = std::fs::read(&packaged).map_err(|e| format!("{}: {e}", packaged.display()))?;
     for log in stage::files(&binaries.join("deps"))? {
@@ -54,10 +54,11 @@ fn twin(binaries: &Path) -> Result<PathBuf, String> {
             continue;
         };
         if std::fs::read(linked).is_ok_and(|other| other == bytes) {
-            let twin = PathBuf::from(format!("{linked}.static"));
-            return match twin.is_file() {
-                true => Ok(twin),
-                false => Err(format!("the static link of zkctl failed:\n{}", host::read(&log)?)),
+            let static_binary = PathBuf::from(format!("{linked}.static"));
+            return if static_binary.is_file() {
+                Ok(static_binary)
+            } else {
+                Err(format!("the static link of zkctl failed:\n{}", host::read(&log)?))
             };
         }
     }

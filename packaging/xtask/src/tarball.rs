@@ -50,7 +50,9 @@ pub fn make(builder: &Builder, out: &Path) -> Result<PathBuf, String> {
         format!("zk-agent-{}-{}-linux", env!("CARGO_PKG_VERSION"), builder.toolchain.machine());
     let directory = work.path().join(&name);
     host::rename(&work.path().join("usr"), &directory)?;
-    elf::files_below(&directory)?.iter().try_for_each(|file| builder.toolchain.strip(file))?;
+    for file in elf::files_below(&directory)? {
+        builder.toolchain.strip(&file)?;
+    }
     compress(work.path(), &name, out, &builder.root)
 }
 

@@ -44,6 +44,7 @@ pub fn check(lists: &[&[Tool]]) -> Result<(), String> {
         all.dedup();
         all
     });
-    let (programs, packages) = (programs.join(", "), packages.join(" "));
+    let programs = programs.join(", ");
+    let packages = packages.join(" ");
     Err(format!("not installed: {programs}; on Debian: apt install {packages}"))
 }

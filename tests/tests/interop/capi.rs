@@ -29,7 +29,8 @@ fn compile(scratch: &Scratch, sources: &[PathBuf], extra: &[&str]) -> PathBuf {
     let cpp = sources.iter().any(|source| source.extension().is_some_and(|e| e == "cpp"));
     let (compiler, standard) = if cpp { ("c++", "-std=c++17") } else { ("cc", "-std=c99") };
     let compiler = tool(compiler);
-    let (prefix, name) = (c_library("capi"), sources[0].file_stem().expect("a source has a name"));
+    let prefix = c_library("capi");
+    let name = sources[0].file_stem().expect("a source has a name");
     let out = scratch.path().join(name);
     let lib = prefix.join("lib");
     let done = Command::new(compiler)

@@ -69,8 +69,10 @@ fn discarding_a_result_warns_only_if_that_undoes_the_call() {
 
 /// Builds a program of `tests/clients/c` with the sanitizers.
 fn build(scratch: &Scratch, name: &str) -> PathBuf {
-    let (compiler, prefix) = (tool("c++"), c_library("capi"));
-    let (program, lib) = (scratch.path().join(name), prefix.join("lib"));
+    let compiler = tool("c++");
+    let prefix = c_library("capi");
+    let program = scratch.path().join(name);
+    let lib = prefix.join("lib");
     run(Command::new(compiler)
         .args(["-std=c++17", "-pedantic", "-Wall", "-Wextra", "-Werror", "-g"])
         .args(["-fsanitize=address,undefined", "-fno-sanitize-recover=all"])
@@ -98,7 +100,8 @@ fn what_fails_is_an_exception_and_frees_once() {
 
 /// Runs each recipe of C++, and that of C below it, with a mishap at each message, or at each pair.
 fn disturb_recipes(mishaps: &[(Mishap, &str)], pairs: bool) {
-    let (server, scratch) = (fixture::server(), Scratch::new("client-cpp"));
+    let server = fixture::server();
+    let scratch = Scratch::new("client-cpp");
     let program = build(&scratch, "lost_messages");
     for (mishap, name) in mishaps {
         for recipe in ["lock", "read-lock", "election", "barrier", "cache", "queue"] {

@@ -30,7 +30,8 @@ impl Drop for Mounted {
 
 fn btrfs(scratch: &Scratch) -> Mounted {
     let mkfs = tools::tool("mkfs.btrfs");
-    let (image, folder) = (scratch.path().join("image"), scratch.path().join("mounted"));
+    let image = scratch.path().join("image");
+    let folder = scratch.path().join("mounted");
     File::create(&image).and_then(|file| file.set_len(IMAGE_BYTES)).expect("a sparse file");
     std::fs::create_dir(&folder).expect("a folder");
     let made = Command::new(mkfs).args(["--quiet", "--mixed"]).arg(&image).status();

@@ -83,7 +83,8 @@ fn printed(program: &Path, libraries: &Path, argument: &str) -> String {
     let status = wait::exit(&mut child, DEADLINE);
     let output = child.wait_with_output().expect("a child can be waited for");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let (name, place) = (program.display(), libraries.display());
+    let name = program.display();
+    let place = libraries.display();
     let status = status.unwrap_or_else(|| panic!("{name} hangs with {place}:\n{text}"));
     assert!(status.success(), "{name} with {place}: {status}\n{text}");
     text
@@ -459,7 +460,8 @@ fn tls_and_sasl_are_there() {
 
 /// Debian's command line, fed line by line; what it prints but for times and ids.
 fn cli(program: &Path, libraries: &Path, server: &Server) -> Vec<String> {
-    let (scratch, (input, mut lines)) = (Scratch::new("cli"), std::io::pipe().expect("a pipe"));
+    let scratch = Scratch::new("cli");
+    let (input, mut lines) = std::io::pipe().expect("a pipe");
     let mut command = Command::new("sh");
     command.args(["-c", "exec \"$@\" > /dev/null", "sh"]).arg(program).arg(address(server));
     command.env("LD_LIBRARY_PATH", libraries).stdin(input);

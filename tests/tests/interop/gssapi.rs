@@ -28,7 +28,8 @@ fn kerberos_works_on_both_sides() {
 
 /// Passes the tokens between a client and a server until both have ended.
 fn exchange(client: &Initiator, server: &Acceptor) -> (ClientStep, Step) {
-    let (mut client, mut server) = (client.open(), server.open());
+    let mut client = client.open();
+    let mut server = server.open();
     let mut token = Vec::new();
     loop {
         let ClientStep::Continue(sent) = client.step(&token) else { panic!("the client ended") };

@@ -87,7 +87,8 @@ fn excuse_usage(trees: &mut [&mut Tree], kinds: &[Kind]) {
 
 impl Workload {
     fn path(&mut self) -> String {
-        let (top, below) = (self.rng.below(30), self.rng.below(8));
+        let top = self.rng.below(30);
+        let below = self.rng.below(8);
         if self.rng.one_in(3) { format!("/w{top}") } else { format!("/w{top}/b{below}") }
     }
 
@@ -110,7 +111,8 @@ impl Workload {
         let version = if self.rng.one_in(4) { self.rng.below(3) as i32 } else { -1 };
         match self.rng.below(20) {
             0..=7 => {
-                let (data, acl) = (self.data(), self.acl());
+                let data = self.data();
+                let acl = self.acl();
                 let flags = *self.rng.weighted(&[(6, 0), (2, 1), (1, 2), (1, 3)]);
                 (Op::CREATE2, record::create_acl(&path, Some(&data), &acl, flags))
             }
@@ -248,7 +250,8 @@ fn run(name: &str, kinds: [Kind; 3]) {
     println!("{name}: seed {seed}");
     let members = kinds.map(|kind| (kind, "participant"));
     let ensemble = Ensemble::start(&members, &LINES);
-    let (conns, codes) = (members.iter().map(|_| None).collect(), Default::default());
+    let conns = members.iter().map(|_| None).collect();
+    let codes = Default::default();
     let mut workload = Workload { ensemble, conns, rng: Rng::new(seed), made: 0, codes };
     workload.ensemble.wait_serving(3);
     let mut pauses = 0;

@@ -116,7 +116,8 @@ impl World {
                 client.session.submit(self.now_ms, Op::CREATE2, body, extra, token)
             }
             Asked::Set(number) => {
-                let (path, data) = (format!("/r{at}"), number.to_string());
+                let path = format!("/r{at}");
+                let data = number.to_string();
                 let body =
                     |out: &mut Vec<u8>| encode_set_data(out, &path, Some(data.as_bytes()), -1);
                 client.session.submit(self.now_ms, Op::SET_DATA, body, extra, token)
@@ -194,7 +195,8 @@ impl World {
         if let Some(conn) = self.clients[at].conn.take() {
             self.driver.step(&Stimulus::Closed(conn));
             let client = &mut self.clients[at];
-            (client.up, client.down) = (vec![], vec![]);
+            client.up = vec![];
+            client.down = vec![];
             client.session.on_disconnected(self.now_ms);
             self.book(at, &[]);
             self.settle(at);
@@ -209,7 +211,8 @@ impl World {
                     if let Some(conn) = self.clients[at].conn.take() {
                         self.driver.step(&Stimulus::Closed(conn));
                     }
-                    (self.clients[at].up, self.clients[at].down) = (vec![], vec![]);
+                    self.clients[at].up = vec![];
+                    self.clients[at].down = vec![];
                 }
                 Ask::Dial(_) if !self.healthy && self.rng.one_in(4) => {
                     self.clients[at].session.on_disconnected(self.now_ms);
@@ -431,9 +434,13 @@ fn run(seed: u64) -> (Vec<(usize, String)>, [usize; 4]) {
         for token in &book.not_created {
             assert!(!listed.contains(token), "seed {seed}: {token} was not sent, and is there");
         }
-        let lives = client.session.state() == State::Connected;
-        for ((token, of), version) in book.watched.iter().filter(|_| lives) {
-            assert_eq!(*version, versions[of], "seed {seed}: watch {token} of client {at} is lost");
+        if client.session.state() == State::Connected {
+            for ((token, of), version) in &book.watched {
+                assert_eq!(
+                    *version, versions[of],
+                    "seed {seed}: watch {token} of client {at} is lost"
+                );
+            }
         }
         for (sum, value) in
             sums.iter_mut().zip([book.replies, book.losses, book.events, book.expiries])

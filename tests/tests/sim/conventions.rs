@@ -35,9 +35,10 @@ const UNSAFE_FOLDERS: &[&str] =
 /// Every file under a folder of the workspace, with its path from the root and its text. Without git,
 /// as in a source archive, that is all but what was built.
 fn files(folder: &str) -> Vec<(String, String)> {
-    let listing = match root().join(".git").exists() {
-        true => "git ls-files -z --cached --others --exclude-standard",
-        false => "find . -name target -prune -o -type f -print0",
+    let listing = if root().join(".git").exists() {
+        "git ls-files -z --cached --others --exclude-standard"
+    } else {
+        "find . -name target -prune -o -type f -print0"
     };
     let names = run(Command::new("sh").args(["-c", listing]).current_dir(root()));
     let paths = names.split('\0').map(|name| name.trim_start_matches("./"));

@@ -15,13 +15,15 @@ fn twins(seed: u64) {
     let _elsewhere: Vec<Vec<u8>> = (0..500).map(|n| vec![0; n * 7]).collect();
     let mut second = Driver::new(config, chaos::start());
     let mut chaos = Chaos::new(seed);
-    let (mut effects, mut appended) = (0, 0);
+    let mut effects = 0;
+    let mut appended = 0;
     for at in 0..STEPS {
         let event = chaos.next(&first);
         first.step(&event);
         second.effects = Default::default();
         second.step(&event);
-        let (a, b) = (&first.effects, &second.effects);
+        let a = &first.effects;
+        let b = &second.effects;
         assert_eq!(a.list, b.list, "seed {seed}, step {at}: {event:?}");
         assert_eq!(a.bytes, b.bytes, "seed {seed}, step {at}: {event:?}");
         assert_eq!(

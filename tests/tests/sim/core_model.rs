@@ -158,7 +158,8 @@ impl Test {
         let change = self.change();
         let (op, record) = record_of(&change);
         let zxid = self.driver.logged().next().expect("far from the end");
-        let (session, time_ms) = (self.sessions[conn], self.driver.now.wall_ms);
+        let session = self.sessions[conn];
+        let time_ms = self.driver.now.wall_ms;
         let xid = self.send(conn, op, &record);
         let mut body = Vec::new();
         let code = match self.model.change(&change, session, zxid.0, time_ms) {
@@ -183,7 +184,8 @@ impl Test {
         }
         let records: Vec<(Op, Vec<u8>)> = changes.iter().map(record_of).collect();
         let zxid = self.driver.logged().next().expect("far from the end");
-        let (session, time_ms) = (self.sessions[conn], self.driver.now.wall_ms);
+        let session = self.sessions[conn];
+        let time_ms = self.driver.now.wall_ms;
         let xid = self.send(conn, Op::MULTI, &record::multi(&records));
         let mut body = Vec::new();
         match self.model.multi(&changes, session, zxid.0, time_ms) {
@@ -233,7 +235,8 @@ impl Test {
 
     /// Reads a path in three ways and compares with the model, when nothing is under way.
     fn read(&mut self) {
-        let (conn, path) = (self.rng.below(CONNS), self.path());
+        let conn = self.rng.below(CONNS);
+        let path = self.path();
         let zxid = self.driver.logged();
         let mut replies = Vec::new();
         for op in [Op::EXISTS, Op::GET_DATA, Op::GET_CHILDREN2] {

@@ -25,7 +25,8 @@ fn lives(seed: u64) {
     let mut chaos = Chaos::new(seed);
     let mut driver = Driver::new(config.clone(), chaos::start());
     let mut newest: Option<Snapshot> = None;
-    let (mut with_snapshot, mut with_tail) = (0, 0);
+    let mut with_snapshot = 0;
+    let mut with_tail = 0;
     for _ in 0..LIVES {
         for _ in 0..chaos.rng().below(STEPS_MAX) {
             let event = chaos.next(&driver);

@@ -14,7 +14,8 @@ const STRICT: Promises =
     Promises { linearizable_sync: true, session_order: false, expiry_slack_ms: Some(0) };
 
 fn history(seed: u64) -> History {
-    let (servers, clients) = (1 + seed as usize % 5, 1 + seed as usize % 7);
+    let servers = 1 + seed as usize % 5;
+    let clients = 1 + seed as usize % 7;
     generate(seed, Size { servers, clients, steps: 1500 })
 }
 

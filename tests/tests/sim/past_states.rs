@@ -31,7 +31,8 @@ type Znodes = BTreeMap<String, (Option<Vec<u8>>, Vec<u8>, StatPersisted)>;
 fn znodes(tree: &DataTree) -> Znodes {
     let mut all = Znodes::new();
     tree.walk(|path, number| {
-        let (node, data) = (tree.node(number), tree.data(number).map(<[u8]>::to_vec));
+        let node = tree.node(number);
+        let data = tree.data(number).map(<[u8]>::to_vec);
         all.insert(path.to_owned(), (data, tree.acls.bytes(node.acl).to_vec(), node.persisted()));
     });
     // Servers write it without a txn.
@@ -113,7 +114,9 @@ fn listed(search: Search<'_>) -> BTreeMap<Zxid, Vec<String>> {
 
 /// Returns the number of states that were compared.
 fn compare(world: &World, search: Search<'_>, gap: HistoryGap, seed: u64) -> usize {
-    let (config, listed, mut count) = (Config::default(), listed(search), 0);
+    let config = Config::default();
+    let listed = listed(search);
+    let mut count = 0;
     let mut model = Loader::new(&config);
     let mut expected = znodes(&Loader::new(&config).finish().tree);
     for &zxid in world.monitor.chain.iter().filter(|zxid| Some(**zxid) <= search.through) {

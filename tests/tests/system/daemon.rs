@@ -24,7 +24,8 @@ use zk_wire::{Code, Op};
 
 /// Writes a zoo.cfg that leaves all but the place and these lines at the defaults.
 fn write_config(scratch: &Scratch, more: &str) -> PathBuf {
-    let (path, data) = (scratch.path().join("zoo.cfg"), scratch.path().join("data"));
+    let path = scratch.path().join("zoo.cfg");
+    let data = scratch.path().join("data");
     let place = format!("dataDir={}\nclientPort=0\nclientPortAddress=127.0.0.1", data.display());
     fs::write(&path, format!("{place}\n{more}\n")).unwrap();
     path

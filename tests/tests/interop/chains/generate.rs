@@ -116,11 +116,12 @@ fn distinguished(parts: &[String], tag: u8) -> Vec<u8> {
 impl Case {
     pub fn new(seed: u64, keys: &Keys, folder: &Path) -> Case {
         let mut rng = Rng::new(seed);
-        let (next_key, story) = (rng.below(10), String::new());
+        let next_key = rng.below(10);
+        let story = String::new();
         let folder = rng.one_in(3).then_some(folder);
         let mut maker = Maker { seed, rng, keys, folder, next_key, story, requires_policy: false };
-        let (mut path, issuers) =
-            (Vec::<Made>::new(), *maker.rng.pick(&[0, 1, 1, 2, 2, 2, 3, 3, 4]));
+        let mut path = Vec::<Made>::new();
+        let issuers = *maker.rng.pick(&[0, 1, 1, 2, 2, 2, 3, 3, 4]);
         for at in 0..=issuers {
             path.push(maker.issue(at, at < issuers, path.last()));
         }
@@ -149,7 +150,8 @@ impl Case {
         }
         let serials = |all: &[&Made]| all.iter().map(|it| it.serial).collect::<Vec<_>>();
         story += &format!("  trusted {:?}, sent {:?}", serials(&trusted), serials(&chain));
-        let (root, is_pinned) = (&path[anchor], anchor == issuers);
+        let root = &path[anchor];
+        let is_pinned = anchor == issuers;
         let constrained = path.iter().filter(|it| it.has_constraints).count();
         let stricter = [
             (is_pinned && !root.is_valid, "expired on"),
@@ -225,10 +227,13 @@ impl Maker<'_> {
         let company = *self.rng.pick(&["One", "One", "One", "Two"]);
         let mut name = [company.to_owned(), self.seed.to_string(), common];
         self.next_key += 1;
-        let (key, serial) = (self.next_key % self.keys.0.len(), self.next_key as u8);
+        let key = self.next_key % self.keys.0.len();
+        let serial = self.next_key as u8;
         let story_from = self.story.len();
         self.story += &format!("  {serial} {name:?}");
-        if let Some(by) = by.filter(|_| self.rarely(30, "its issuer's name")) {
+        if let Some(by) = by
+            && self.rarely(30, "its issuer's name")
+        {
             name = by.name.clone();
         }
         let is_old = self.rarely(if is_ca { 15 } else { 6 }, "version 1");
@@ -283,7 +288,10 @@ impl Maker<'_> {
 
     /// A list of a CA, which may name `below`.
     fn list(&mut self, by: &Made, below: &Made) -> Option<Revocations> {
-        let file = self.list_file(by).filter(|_| !self.rng.one_in(15))?;
+        let file = self.list_file(by)?;
+        if self.rng.one_in(15) {
+            return None;
+        }
         self.story += &format!("  list of {}", by.serial);
         let names_one = self.rarely(4, &format!("names {}", below.serial));
         let is_old = self.rarely(5, "version 1");
@@ -409,7 +417,8 @@ impl Maker<'_> {
     }
 
     fn policies(&mut self, is_ca: bool) -> Vec<(u8, Vec<u8>)> {
-        let (mut all, oid) = (Vec::new(), |at: usize| write(der::OID, &[POLICIES[at]]));
+        let mut all = Vec::new();
+        let oid = |at: usize| write(der::OID, &[POLICIES[at]]);
         let at = *self.rng.pick(&[0, 0, 0, 1, 2]);
         if self.rarely(2, &format!("policy {at}")) {
             let notice = [write(der::OID, &[&[43, 6, 1, 5, 5, 7, 2, 1]]), write(0x16, &[b"x"])];

@@ -159,10 +159,12 @@ fn serve(kind: Kind, files: &Files, cases: &[&Case]) -> (Server, SocketAddr) {
     let store = format!("ssl.trustStore.location={}", files.home().join("all.jks").display());
     options = options.lines(&[&store, "ssl.trustStore.password=secret"]);
     let lists = pem("X509 CRL", cases.iter().flat_map(|it| &it.lists).map(|it| &it.der));
-    options = match kind.is_apache() {
-        _ if lists.is_empty() => options,
-        true => options.line("ssl.crl=true"),
-        false => options.line(&format!("ssl.crlFile={}", files.write("lists", &lists).display())),
+    options = if lists.is_empty() {
+        options
+    } else if kind.is_apache() {
+        options.line("ssl.crl=true")
+    } else {
+        options.line(&format!("ssl.crlFile={}", files.write("lists", &lists).display()))
     };
     let server = Server::start(options);
     // Apache's server opens this port after it has begun to answer on the other.

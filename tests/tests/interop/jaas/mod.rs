@@ -38,7 +38,8 @@ fn word(rng: &mut Rng, usual: &[&str]) -> String {
 }
 
 fn case(seed: u64) -> String {
-    let (rng, mut tokens) = (&mut Rng::new(seed), Vec::<String>::new());
+    let rng = &mut Rng::new(seed);
+    let mut tokens = Vec::<String>::new();
     let first = rng.below(4);
     for at in 0..=rng.below(2) {
         let name = SECTIONS[(first + if rng.one_in(20) { 0 } else { at }) % 4];
@@ -63,7 +64,8 @@ fn case(seed: u64) -> String {
     let mut text = String::new();
     for token in tokens {
         text += if rng.one_in(150) { "" } else { &token };
-        let (bit, gap) = (*rng.pick(BITS), *rng.pick(GAPS));
+        let bit = *rng.pick(BITS);
+        let gap = *rng.pick(GAPS);
         text += if rng.one_in(60) { bit } else { "" };
         text += *rng.weighted(&[(30, " "), (6, gap), (1, "")]);
     }

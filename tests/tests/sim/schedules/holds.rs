@@ -11,7 +11,8 @@ fn at_a_follower(clients: usize) -> (World, usize, usize) {
         plan.clients = clients;
         plan.waits_for_disk = true;
     });
-    let (leader, follower) = (world.leader(), world.followers()[0]);
+    let leader = world.leader();
+    let follower = world.followers()[0];
     world.attach(0, follower);
     world.pass(500);
     (world, leader, follower)

@@ -7,7 +7,9 @@ use zk_tests::sim::{Plan, World, line};
 /// Three voters, and `spares` servers that no configuration names yet.
 fn three(spares: usize) -> World {
     let mut world = World::scripted_with(|plan| {
-        (plan.spares, plan.reconfigs, plan.clients) = (spares, true, 2);
+        plan.spares = spares;
+        plan.reconfigs = true;
+        plan.clients = 2;
     });
     let leader = world.leader();
     world.attach(0, leader);

@@ -22,7 +22,8 @@ fn named(stage: &mut Stage, peer: zk_core::PeerId) -> Vec<(i64, i64)> {
     if bytes.starts_with(&greeting) {
         bytes.drain(..greeting.len());
     }
-    let (mut reader, mut named) = (Reader::new(&bytes), Vec::new());
+    let mut reader = Reader::new(&bytes);
+    let mut named = Vec::new();
     while let Ok(Some(payload)) = reader.buffer("frame") {
         let heard = zk_core::zab::notification::decode(9, payload).expect("a notification");
         named.push((heard.vote.leader, heard.vote.round));

@@ -50,9 +50,10 @@ fn add_fields(value: &Value, path: &str, fields: &mut BTreeSet<String>) {
             for (key, value) in all {
                 let is_number = |text: &str| text.parse::<i64>().is_ok();
                 let words = key.split('_').map(|word| if is_number(word) { "N" } else { word });
-                let name = match is_number(key) || key.starts_with('/') {
-                    true => "*".to_owned(),
-                    false => words.collect::<Vec<_>>().join("_"),
+                let name = if is_number(key) || key.starts_with('/') {
+                    "*".to_owned()
+                } else {
+                    words.collect::<Vec<_>>().join("_")
                 };
                 add_fields(value, format!("{path}/{name}").trim_start_matches('/'), fields);
             }
@@ -94,7 +95,8 @@ fn differences_of_commands(admin: Admin, role: &str) -> Vec<String> {
 
 /// The families without our own, and those of them that have had a value.
 fn families(admin: Admin) -> (BTreeMap<String, Family>, BTreeSet<String>) {
-    let (mut all, mut used) = (BTreeMap::new(), BTreeSet::new());
+    let mut all = BTreeMap::new();
+    let mut used = BTreeSet::new();
     for text in admin.get("/metrics").text().split("# TYPE ").skip(1) {
         let mut lines = text.lines().filter(|line| !line.starts_with('#'));
         let (name, kind) = lines.next().unwrap().split_once(' ').unwrap();
@@ -118,7 +120,8 @@ fn families(admin: Admin) -> (BTreeMap<String, Family>, BTreeSet<String>) {
 }
 
 fn differences_of_metrics(admin: Admin, role: &str, expected: Vec<Vec<&str>>) -> Vec<String> {
-    let ((mut ours, used), mut differences) = (families(admin), Vec::new());
+    let (mut ours, used) = families(admin);
+    let mut differences = Vec::new();
     for row in expected {
         let labels: BTreeSet<String> = row[2..].iter().map(|it| it.to_string()).collect();
         // A family without values may lack labels. In a first scrape all others have their quantiles.

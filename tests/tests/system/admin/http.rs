@@ -35,7 +35,7 @@ impl Answer {
             assert!(from.read_line(&mut head).unwrap() > 0, "the connection ended after {head:?}");
         }
         let mut answer = Answer { status: head[9..12].parse().unwrap(), head, body: Vec::new() };
-        let length = answer.header("content-length").filter(|_| has_body);
+        let length = if has_body { answer.header("content-length") } else { None };
         answer.body = vec![0; length.map_or(0, |text| text.parse().unwrap())];
         from.read_exact(&mut answer.body).unwrap();
         answer
@@ -144,7 +144,8 @@ pub fn options(lines: &[&str]) -> Options {
 /// A standalone server with further lines of zoo.cfg, and a session on it.
 pub fn standalone(lines: &[&str]) -> (Server, Admin, Conn) {
     let server = Server::start(options(lines));
-    let (admin, conn) = (Admin::of(&server), Conn::open(server.address()));
+    let admin = Admin::of(&server);
+    let conn = Conn::open(server.address());
     (server, admin, conn)
 }
 

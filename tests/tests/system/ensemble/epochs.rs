@@ -24,7 +24,9 @@ fn write_on(address: SocketAddr, path: &str, ends: &AtomicBool) -> (i64, Duratio
     let mut conn = Conn::open(address);
     conn.create(path, 0);
     let deadline = Instant::now() + DEADLINE;
-    let (mut first, mut newest, mut longest) = (None, 0, Duration::ZERO);
+    let mut first = None;
+    let mut newest = 0;
+    let mut longest = Duration::ZERO;
     while !ends.load(Ordering::Relaxed) && Instant::now() < deadline {
         let began = Instant::now();
         conn.send(Op::SET_DATA, &record::set_data(path, Some(b"x"), -1));

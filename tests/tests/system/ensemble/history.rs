@@ -202,11 +202,12 @@ fn a_member_repairs_itself() {
         ensemble.servers[at].respawn();
         ensemble.wait_until("no second repair", |all| {
             all.first_write(&[leader], "/later");
-            match is_sealed {
-                true => all.mode(at).is_some() && readiness(all, at).contains("[-]tree failed"),
-                false => all.servers[at]
+            if is_sealed {
+                all.mode(at).is_some() && readiness(all, at).contains("[-]tree failed")
+            } else {
+                all.servers[at]
                     .output()
-                    .contains("because it has already done so in the last 24 hours"),
+                    .contains("because it has already done so in the last 24 hours")
             }
         });
         assert!(!ensemble.output().contains("--cut"));

@@ -328,8 +328,8 @@ fn a_crash_at_any_step_keeps_or_closes_a_connection() {
 
 /// Starts and stops a server. Returns whether it was killed at the `nth` call of this kind.
 fn run_until(server: &mut Server, call: &str, nth: usize) -> bool {
-    let (trace, inject) =
-        (format!("trace={call}"), format!("inject={call}:signal=KILL:when={nth}"));
+    let trace = format!("trace={call}");
+    let inject = format!("inject={call}:signal=KILL:when={nth}");
     // With -D the server keeps the process id that the manager has announced.
     server.wrap(&["strace", "-D", "-o", "/dev/null", "-e", &trace, "-e", &inject]);
     server.respawn();

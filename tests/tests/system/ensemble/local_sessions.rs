@@ -153,10 +153,8 @@ fn an_ephemeral_on_a_local_session_is_refused() {
             (Op::CREATE, record::create("/n", b"", 0)),
         ];
         let results = multi_results(&conn.ok(Op::MULTI, &record::multi(&subs)));
-        let local = match at == leader {
-            true => Code::EPHEMERAL_ON_LOCAL_SESSION,
-            false => Code::SESSION_EXPIRED,
-        };
+        let local =
+            if at == leader { Code::EPHEMERAL_ON_LOCAL_SESSION } else { Code::SESSION_EXPIRED };
         assert_eq!(results, [(-1, 0), (-1, local.0), (-1, Code::RUNTIME_INCONSISTENCY.0)]);
         // The flags are verified first.
         assert_eq!(conn.code(Op::CREATE, &record::create("/e", b"", 7)), Code::BAD_ARGUMENTS);

@@ -14,9 +14,12 @@ const VOTERS: [(Kind, &str); 3] = [(Kind::Ours, "participant"); 3];
 
 /// Starts a member with nothing but the list in its settings.
 fn start(scratch: &Scratch, members: &[Member], at: usize) -> Process {
-    let (Member { id, client, .. }, home) = (members[at], scratch.path().join(at.to_string()));
+    let Member { id, client, .. } = members[at];
+    let home = scratch.path().join(at.to_string());
     let list: String = members.iter().map(|member| member.line() + "\n").collect();
-    let (data, ip, port) = (home.display(), client.ip(), client.port());
+    let data = home.display();
+    let ip = client.ip();
+    let port = client.port();
     let own = format!("dataDir={data}\nclientPortAddress={ip}\nclientPort={port}\n");
     fs::create_dir_all(&home).unwrap();
     fs::write(home.join("myid"), id.to_string()).unwrap();

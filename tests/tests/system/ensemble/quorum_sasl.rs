@@ -45,10 +45,8 @@ fn introduce(name: &str, kinds: &[Kind], has_tls: bool) {
     let file = folder.path().join("jaas.conf");
     std::fs::write(&file, jaas("quorumsecret")).unwrap();
     let with = |at, options: Options| {
-        let options = match has_tls {
-            true => certified(&ca, at, options).line("sslQuorum=true"),
-            false => options,
-        };
+        let options =
+            if has_tls { certified(&ca, at, options).line("sslQuorum=true") } else { options };
         // Without this Apache's servers refuse MD5 among themselves.
         let options = options.line("fips-mode=false").property("zookeeper.fips-mode", "false");
         options.property(JAAS, &file.display().to_string())

@@ -32,7 +32,9 @@ fn declarations(header: &str) -> Names {
         rest = rest[at..].find("*/").map_or("", |end| &rest[at + end + 2..]);
     }
     code.push_str(rest);
-    let (mut found, mut statement, mut depth) = (Names::new(), String::new(), 0);
+    let mut found = Names::new();
+    let mut statement = String::new();
+    let mut depth = 0;
     for line in code.lines().map(|line| line.split("//").next().unwrap_or_default().trim()) {
         if line.starts_with('#') {
             found.extend(line.starts_with("#define").then(|| line.to_owned()));
@@ -88,7 +90,10 @@ fn declared(line: &str) -> Vec<&str> {
     }
     // The arguments of these two types have parentheses and commas of their own.
     let is_nested = line.starts_with("std::function<") || line.starts_with("std::array<");
-    let line = line.split_once("> ").filter(|_| is_nested).map_or(line, |(_, rest)| rest);
+    let line = match line.split_once("> ") {
+        Some((_, rest)) if is_nested => rest,
+        _ => line,
+    };
     let declarators = line.split('(').take(1).flat_map(|head| head.split(','));
     declarators.filter_map(|part| identifiers(part.split(['=', '{', ';']).next()?).last()).collect()
 }

@@ -23,9 +23,12 @@ fn list(folder: impl AsRef<Path>) -> impl Iterator<Item = PathBuf> {
 
 /// The source code below a folder, without its tests.
 pub fn sources(folder: impl AsRef<Path>) -> String {
-    let code = |path: PathBuf| match path.is_dir() {
-        true => sources(path),
-        false => read(path).split("\nmod tests {").next().unwrap().to_owned(),
+    let code = |path: PathBuf| {
+        if path.is_dir() {
+            sources(path)
+        } else {
+            read(path).split("\nmod tests {").next().unwrap().to_owned()
+        }
     };
     list(folder).filter(|path| !path.to_string_lossy().ends_with("tests.rs")).map(code).collect()
 }

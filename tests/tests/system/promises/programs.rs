@@ -104,7 +104,8 @@ fn fields_of_json_answers_stay() {
 
 fn check_json(calls: &str) {
     let server = Server::start(options(&["admin.openRootAcl=allow", "admin.console.enabled=true"]));
-    let (address, admin) = (server.address().to_string(), Admin::of(&server).0.to_string());
+    let address = server.address().to_string();
+    let admin = Admin::of(&server).0.to_string();
     let call = |words: &str| {
         let mut command = Command::new(zkctl_binary());
         command.env_clear().env("ZKCTL_ADMIN", &admin);

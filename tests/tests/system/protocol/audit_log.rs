@@ -46,10 +46,7 @@ const LINES: &[&str] = &[
 fn audited(options: Options) -> Options {
     let apache = options.kind.is_apache();
     let options = options.property("zookeeper.audit.enable", "true");
-    match apache {
-        true => options.property("org.apache.logging.log4j.level", "INFO"),
-        false => options,
-    }
+    if apache { options.property("org.apache.logging.log4j.level", "INFO") } else { options }
 }
 
 /// The lines so far, as level and text, with what differs from run to run replaced. An Apache server

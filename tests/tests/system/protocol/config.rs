@@ -53,12 +53,11 @@ fn impossible_values_end_the_start() {
     ] {
         let text = format!("{usual}{key}={value}\n");
         let (code, output) = refused(home.path(), &text);
-        match Kind::from_env().is_apache() {
-            true => assert_eq!(code, 2, "{key}={value}: {output}"),
-            false => {
-                assert_eq!(code, 78, "{key}={value}: {output}");
-                assert!(output.contains("zoo.cfg:3") && output.contains(key), "{output}");
-            }
+        if Kind::from_env().is_apache() {
+            assert_eq!(code, 2, "{key}={value}: {output}");
+        } else {
+            assert_eq!(code, 78, "{key}={value}: {output}");
+            assert!(output.contains("zoo.cfg:3") && output.contains(key), "{output}");
         }
     }
     let text = format!("{usual}minSessionTimeout=9000\nmaxSessionTimeout=8000\n");
@@ -113,9 +112,10 @@ fn directories_are_made_only_where_that_is_allowed() {
         free_address().port()
     );
     let (code, output) = refused(home.path(), &text);
-    match Kind::from_env().is_apache() {
-        true => assert_eq!(code, 3, "{output}"),
-        false => assert_ne!(code, 0, "{output}"),
+    if Kind::from_env().is_apache() {
+        assert_eq!(code, 3, "{output}");
+    } else {
+        assert_ne!(code, 0, "{output}");
     }
     assert!(!home.path().join("none").exists());
 }

@@ -47,13 +47,12 @@ fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
     assert_eq!(conn.code(Op::CREATE, &fits), Code::OK);
     let data = vec![7; MAX - fixed + 1];
     conn.send(Op::CREATE, &record::create("/bug", &data, 0));
-    match server.kind().is_apache() {
-        true => conn.raw.assert_closed(),
-        false => {
-            let reply = conn.receive();
-            assert_eq!(reply.header.code, Code::CONNECTION_LOSS);
-            assert_eq!(conn.code(Op::EXISTS, &record::path_watch("/bug", false)), Code::NO_NODE);
-        }
+    if server.kind().is_apache() {
+        conn.raw.assert_closed();
+    } else {
+        let reply = conn.receive();
+        assert_eq!(reply.header.code, Code::CONNECTION_LOSS);
+        assert_eq!(conn.code(Op::EXISTS, &record::path_watch("/bug", false)), Code::NO_NODE);
     }
     let mut again = Conn::open(server.address());
     assert_eq!(again.stat("/big").data_length as usize, MAX - fixed);

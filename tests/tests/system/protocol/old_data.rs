@@ -148,7 +148,8 @@ fn holds(server: &Server, old: Old) {
     assert_eq!(alive.session.session_id, old.sessions["alive"].0);
     assert_eq!(old.reattach(server, "closed").session.session_id, 0, "it was closed");
     assert_eq!(conn.stat("/owned").ephemeral_owner, owner.session.session_id);
-    let (found, expected) = (without_usage(found), without_usage(old.expected(server.kind())));
+    let found = without_usage(found);
+    let expected = without_usage(old.expected(server.kind()));
     let paths = |znodes: &BTreeMap<String, Znode>| znodes.keys().cloned().collect::<Vec<_>>();
     assert_eq!(paths(&found), paths(&expected));
     for (path, znode) in &expected {

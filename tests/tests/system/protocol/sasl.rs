@@ -67,7 +67,8 @@ impl Response<'_> {
             a1.extend_from_slice(format!(":{authzid}").as_bytes());
             fields = format!(",authzid=\"{authzid}\"");
         }
-        let (a1, a2) = (hex(&md5(&a1)), hex(&md5(format!("AUTHENTICATE:{uri}").as_bytes())));
+        let a1 = hex(&md5(&a1));
+        let a2 = hex(&md5(format!("AUTHENTICATE:{uri}").as_bytes()));
         let qop = self.qop.unwrap_or("auth");
         let hash = hex(&md5(format!("{a1}:{nonce}:{count}:c0ffee:{qop}:{a2}").as_bytes()));
         if self.qop.is_some() {
@@ -85,9 +86,12 @@ fn md5(bytes: &[u8]) -> Vec<u8> {
     const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let text = by_name("MD5").expect("MD5 is known")(bytes);
     let digits = text.bytes().filter_map(|c| DIGITS.iter().position(|digit| *digit == c));
-    let (mut bits, mut count, mut out) = (0, 0, Vec::new());
+    let mut bits = 0;
+    let mut count = 0;
+    let mut out = Vec::new();
     for digit in digits {
-        (bits, count) = (bits << 6 | digit, count + 6);
+        bits = bits << 6 | digit;
+        count += 6;
         if count >= 8 {
             count -= 8;
             out.push((bits >> count) as u8);

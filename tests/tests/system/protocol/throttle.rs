@@ -19,7 +19,8 @@ fn send_flood(conn: &mut Conn) {
 /// Sends many writes in one piece; how many of their answers, which come in order, have each code.
 fn flood(conns: &mut [Conn]) -> (i32, i32) {
     conns.iter_mut().for_each(send_flood);
-    let (mut done, mut throttled) = (0, 0);
+    let mut done = 0;
+    let mut throttled = 0;
     for conn in conns {
         for xid in 1..=REQUESTS {
             let header = conn.receive().header;

@@ -72,7 +72,8 @@ fn parse_stat(text: &str) -> Stat {
 
 fn is_opened(name: &str) {
     let files = Unpacked::new(RELEASE, &[name]);
-    let (recorded, mut server) = (recorded(&files, name), start(&files, name));
+    let recorded = recorded(&files, name);
+    let mut server = start(&files, name);
     recorded.check_znodes(&mut server);
     recorded.check_sessions(&server);
     recorded.check_writes(&server);

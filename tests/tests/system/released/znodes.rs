@@ -61,7 +61,8 @@ pub fn as_super(server: &Running) -> Conn {
 pub fn served_by(server: &Running) -> Znodes {
     let mut conn = as_super(server);
     conn.ok(Op::SYNC, &record::path("/"));
-    let (mut found, mut paths) = (Znodes::new(), vec!["/".to_owned()]);
+    let mut found = Znodes::new();
+    let mut paths = vec!["/".to_owned()];
     while let Some(path) = paths.pop() {
         let (data, stat) = conn.data(&path);
         let acl = conn.ok(Op::GET_ACL, &record::path(&path));

@@ -26,7 +26,8 @@ fn files(days: Option<u32>) -> Files {
 /// Puts another certificate in the place of the server's.
 fn renew(files: &Files, days: Option<u32>) {
     let hosts = ["localhost", "127.0.0.1"].map(str::to_owned).to_vec();
-    let (name, expired) = ("server".to_owned(), days.is_none());
+    let name = "server".to_owned();
+    let expired = days.is_none();
     files.authority.issue(Wish { name, hosts, expired, days, ..Wish::default() });
 }
 
@@ -39,7 +40,8 @@ fn figure(text: &str, name: &str) -> i64 {
 /// Reads the notifications to the service manager until a line holds this text.
 fn wait_told(socket: &UnixDatagram, text: &str) -> String {
     socket.set_read_timeout(Some(DEADLINE)).unwrap();
-    let (begun, mut message) = (Instant::now(), [0; 4096]);
+    let begun = Instant::now();
+    let mut message = [0; 4096];
     while begun.elapsed() < DEADLINE {
         let length = socket.recv(&mut message).expect("the server tells the manager something");
         let told = String::from_utf8_lossy(&message[..length]).into_owned();

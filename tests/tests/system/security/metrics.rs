@@ -27,9 +27,11 @@ fn with_admin() -> (Options, SocketAddr) {
 /// Waits until the samples of `zk_agent_FAMILY` that are not 0 are exactly these, as labels and value.
 #[track_caller]
 fn expect(admin: SocketAddr, family: &str, expected: &[(&str, i64)]) {
-    let (prefix, mut last) = (format!("zk_agent_{family}{{"), String::new());
+    let prefix = format!("zk_agent_{family}{{");
+    let mut last = String::new();
     let reached = wait::within(DEADLINE, || {
-        let (mut stream, mut text) = (TcpStream::connect(admin).unwrap(), String::new());
+        let mut stream = TcpStream::connect(admin).unwrap();
+        let mut text = String::new();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
         let request = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
         stream.write_all(request.as_bytes()).unwrap();

@@ -28,7 +28,8 @@ pub struct Watched {
 
 impl Watched {
     pub fn start(options: Options) -> Watched {
-        let (scratch, address) = (Scratch::new("admin"), free_address());
+        let scratch = Scratch::new("admin");
+        let address = free_address();
         let socket = scratch.path().join("admin.sock").display().to_string();
         let options = options
             .line("admin.enableServer=true")

@@ -31,8 +31,10 @@ struct Host {
 
 impl Host {
     fn new(lines: &str) -> Host {
-        let (scratch, address) = (Scratch::new("admission"), free_address());
-        let (conf, data) = (scratch.path().join("zoo.cfg"), scratch.path().join("data"));
+        let scratch = Scratch::new("admission");
+        let address = free_address();
+        let conf = scratch.path().join("zoo.cfg");
+        let data = scratch.path().join("data");
         fs::create_dir(&data).unwrap();
         let text = format!("dataDir={}\nclientPort={}\n{lines}", data.display(), address.port());
         fs::write(&conf, text).unwrap();
@@ -40,7 +42,8 @@ impl Host {
     }
 
     fn of(server: &Server) -> Host {
-        let (conf, address) = (server.home().join("zoo.cfg"), server.address().to_string());
+        let conf = server.home().join("zoo.cfg");
+        let address = server.address().to_string();
         Host { scratch: Scratch::new("admission"), conf, address }
     }
 
@@ -79,8 +82,9 @@ impl Host {
     }
 
     fn copied(&self, more: &[&str]) -> Ran {
-        let (conf, to, data) =
-            (self.conf.to_str().unwrap(), self.path("new.cfg"), self.path("new"));
+        let conf = self.conf.to_str().unwrap();
+        let to = self.path("new.cfg");
+        let data = self.path("new");
         let words = ["migrate", "from-zookeeper", "--conf", conf, "--to", &to, "--data-dir", &data];
         self.call(&[&words, more].concat())
     }
@@ -102,7 +106,8 @@ impl Host {
 
     /// Starts zk-agent in the background. It ends with this test's directory.
     fn starter(&self, conf: &str) -> String {
-        let (agent, log) = (our_binary().display().to_string(), self.path("log"));
+        let agent = our_binary().display().to_string();
+        let log = self.path("log");
         let ends =
             format!("while [ -e {log} ]; do kill -0 $pid || exit; sleep 0.1; done; kill $pid");
         format!("touch {log}; ({agent} --config {conf} & pid=$!; {ends}) >> {log} 2>&1 &")

@@ -148,7 +148,8 @@ fn multi(server: &Server) {
 /// What goes in by a file or by `-` comes out of `get` unchanged.
 fn bytes(server: &Server) {
     let home = Scratch::new("zkctl-bytes");
-    let (given, got) = (home.path().join("given"), home.path().join("got"));
+    let given = home.path().join("given");
+    let got = home.path().join("got");
     good(server, &["create", "/bytes"]);
     for data in [(0..=255).collect(), b"text".to_vec(), b"line\r\n".to_vec(), Vec::new()] {
         std::fs::write(&given, &data).unwrap();

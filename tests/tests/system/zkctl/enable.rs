@@ -160,7 +160,8 @@ impl Hosts {
     /// A call by TLS to one of the servers.
     fn by_tls(&self, at: usize, words: &[&str]) -> Ran {
         let file = |name: &str| self.file("tls").join(name).display().to_string();
-        let (ca, cert) = (file("ca.pem"), file("client.pem"));
+        let ca = file("ca.pem");
+        let cert = file("client.pem");
         let server = format!("{}:{}", host(at), self.secure_port);
         finish(piped(&server, &[&["--ca", &ca, "--cert", &cert], words].concat()))
     }

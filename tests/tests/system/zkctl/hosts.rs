@@ -65,7 +65,9 @@ impl Hosts {
     /// Runs a line of `sh` on a host. `@N` is the address of host N, `$PORT` the client port, and
     /// `$PORTS` the options that give a member these ports.
     pub fn sh(&self, n: u8, line: &str) -> Ran {
-        let (mut command, folder, port) = (Command::new("sh"), self.folder(n), self.port);
+        let mut command = Command::new("sh");
+        let folder = self.folder(n);
+        let port = self.port;
         let ports = format!("--listen host --client-port {port} --ports {}:{}", port + 1, port + 2);
         let programs = binary().parent().expect("a folder").display().to_string();
         isolate(&mut command).args(["-c", &line.replace('@', "127.0.0.")]).current_dir(&folder);
@@ -91,7 +93,8 @@ impl Hosts {
     #[track_caller]
     pub fn job(&self, n: u8, job: &str, exit: i32) -> String {
         let state = || self.sh(n, "cat zoo.cfg pid data/myid").out;
-        let (before, ports) = (state(), if job.starts_with("reset") { "" } else { "$PORTS" });
+        let before = state();
+        let ports = if job.starts_with("reset") { "" } else { "$PORTS" };
         let local = r#"--conf zoo.cfg --start "$START" --stop "$STOP""#;
         let said = self.ends(n, &format!("zkctl cluster {job} {ports} {local}"), exit);
         assert!(exit == 0 || state() == before, "{job} has changed host {n}: {said}");

@@ -32,7 +32,8 @@ impl Member {
     }
 
     fn configure(&self, more: &str) {
-        let (data, port) = (self.file("data"), self.address.rsplit(':').next().unwrap());
+        let data = self.file("data");
+        let port = self.address.rsplit(':').next().unwrap();
         let text = format!("dataDir={}\nclientPort={port}\n{more}", data.display());
         fs::write(self.file("zoo.cfg"), text).unwrap();
     }

@@ -135,9 +135,10 @@ fn ui_restores_the_terminal_however_it_ends() {
         terminal.expect("pid=");
         let pid = terminal.expect(".");
         terminal.expect("q\x1b[0m quit");
-        match how.starts_with('-') {
-            true => assert!(Command::new("kill").args([how, &pid]).status().unwrap().success()),
-            false => terminal.press(how),
+        if how.starts_with('-') {
+            assert!(Command::new("kill").args([how, &pid]).status().unwrap().success());
+        } else {
+            terminal.press(how);
         }
         terminal.expect(LEAVE);
         terminal.expect("code=");

@@ -131,7 +131,8 @@ fn ctrl_c_ends_a_call_to_a_server_that_hangs_and_keeps_the_session() {
 fn create_big(server: &Server) {
     let servers = server.address().to_string();
     let client = Client::connect(Settings { servers, call_timeout_ms: 0, ..Settings::default() });
-    let (client, acl) = (client.unwrap(), Acl::open());
+    let client = client.unwrap();
+    let acl = Acl::open();
     let nodes = (0..100_000).map(|at| format!("/big/node-{at:06}"));
     let paths: Vec<String> = ["/big".into(), "/big/web".into()].into_iter().chain(nodes).collect();
     for paths in paths.chunks(5000) {

@@ -54,7 +54,8 @@ impl Terminal {
                 let _ = send.send(bytes[..count].to_vec());
             }
         });
-        let (device, bytes) = (String::new(), Vec::new());
+        let device = String::new();
+        let bytes = Vec::new();
         let mut terminal = Terminal { child, home, device, keys, output, bytes, passed: 0 };
         terminal.device = terminal.expect("\r\n");
         terminal
@@ -72,7 +73,8 @@ impl Terminal {
 
     /// Changes the size.
     pub fn resize(&self, columns: usize, rows: usize) {
-        let (columns, rows) = (columns.to_string(), rows.to_string());
+        let columns = columns.to_string();
+        let rows = rows.to_string();
         let words = ["-F", &self.device, "cols", &columns, "rows", &rows];
         assert!(Command::new("stty").args(words).status().expect("it runs").success());
     }

@@ -17,7 +17,8 @@ fn by_tls(kind: Kind) {
     let (options, address) = files.secure(Options::new(kind));
     let _server = Server::start(options);
     let servers = format!("localhost:{}", address.port());
-    let (ca, client) = (files.ca.display().to_string(), files.client.display().to_string());
+    let ca = files.ca.display().to_string();
+    let client = files.client.display().to_string();
     let secured =
         |words: &[&str]| run(&servers, &[&["--ca", &ca, "--cert", &client], words].concat());
     assert_eq!(secured(&["create", "/tls", "data"]).exit, 0);

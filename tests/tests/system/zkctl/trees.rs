@@ -177,7 +177,8 @@ fn varied_tree() -> String {
 
 /// Goal: `export /` and `import` carry a whole tree to a new server, and over an older copy.
 fn export_and_copy_to(kind: Kind) {
-    let (first, second) = (server(Kind::Ours), server(Kind::Ours));
+    let first = server(Kind::Ours);
+    let second = server(Kind::Ours);
     let as_ann = |words: &[&'static str]| [&["--auth", "digest:ann:secret"], words].concat();
     good_fed(&first, &as_ann(&["import"]), &varied_tree());
     let export = good(&first, &as_ann(&["export", "/", "-f", "-"]));

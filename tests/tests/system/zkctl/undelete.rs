@@ -24,13 +24,15 @@ fn export(server: &Server, root: &str) -> String {
 
 /// Plants a subtree in which some parents let nobody create children.
 fn plant(server: &Server, root: &str, seed: u64, steps: usize) {
-    let (mut conn, mut rng) = (open_as_super(server.address()).unwrap(), Rng::new(seed));
+    let mut conn = open_as_super(server.address()).unwrap();
+    let mut rng = Rng::new(seed);
     let closed =
         vec![Acl::new(perms::READ, "world", "anyone"), Acl::new(perms::ALL, "digest", "a,b:hash")];
     let mut paths = vec![conn.create(root, 0)];
     conn.ok(Op::SET_ACL, &record::set_acl(root, &closed, -1));
     for step in 0..steps {
-        let (path, data) = (rng.pick(&paths).clone(), rng.bytes(step % 5));
+        let path = rng.pick(&paths).clone();
+        let data = rng.bytes(step % 5);
         match rng.below(7) {
             0 | 1 => paths.push(conn.create(&format!("{path}/n-"), 2)),
             2 => paths.push(conn.create(&format!("{path}/密 {step}"), 0)),
@@ -55,7 +57,8 @@ fn restored_subtrees_are_equal_on(follower: Kind) {
     );
     let leader = ensemble.wait_serving(3);
     assert_ne!(leader, 0, "of empty members, the lowest id never wins");
-    let (other, own) = (&ensemble.servers[0], &ensemble.servers[3 - leader]);
+    let other = &ensemble.servers[0];
+    let own = &ensemble.servers[3 - leader];
     for seed in 1..=3 {
         let root = format!("/app{seed}");
         plant(own, &root, seed, 250 * seed as usize);

@@ -144,7 +144,8 @@ fn compare(server: &Server) {
     let java = apache(server.home());
     let theirs = run(java, server, &[], &LINES.replace('@', "/theirs"));
     let our = run(ours(), server, &[], &LINES.replace('@', "/oursss"));
-    let ((out, events_of), (our_out, our_events)) = (events(&theirs.out), events(&our.out));
+    let (out, events_of) = events(&theirs.out);
+    let (our_out, our_events) = events(&our.out);
     differs("standard output", &level(&out, "/theirs"), &level(&our_out, "/oursss"));
     differs(
         "standard error",

@@ -22,7 +22,8 @@ fn lines_with(bed: &Testbed, sid: Sid, text: &str) -> usize {
 /// the database.
 fn brief() -> Testbed {
     Testbed::with(&[1, 2, 3], |config| {
-        (config.history_txns_min, config.history_bytes_max) = (2, 0);
+        config.history_txns_min = 2;
+        config.history_bytes_max = 0;
         config.log_sync_permille = None;
     })
 }
