@@ -210,7 +210,7 @@ pub fn registries() -> Result<Vec<PathBuf>, String> {
     let home = home.or_else(user).ok_or("neither CARGO_HOME nor HOME is set")?;
     let folder = home.join("registry/src");
     let entries = std::fs::read_dir(&folder)
-        .map_err(|error| format!("{}: {error}; cargo fetch makes it", folder.display()))?;
+        .map_err(|error| format!("{}: {error}; run cargo fetch first", folder.display()))?;
     let mut found = Vec::new();
     for entry in entries {
         found.push(entry.map_err(|error| format!("{}: {error}", folder.display()))?.path());

@@ -56,7 +56,7 @@ pub fn header(check: bool, root: &Path) -> Result<(), String> {
         return host::write(&file, &generated);
     }
     let committed = std::fs::read_to_string(&file)
-        .map_err(|error| format!("{}: {error}; cargo xtask header makes it", file.display()))?;
+        .map_err(|error| format!("{}: {error}; run cargo xtask header", file.display()))?;
     if committed != generated {
         return Err(format!("{} is stale: run cargo xtask header", file.display()));
     }
@@ -95,7 +95,7 @@ fn with_sections(header: &str) -> Result<String, String> {
         // An item begins with its comment, after an empty line.
         let begin =
             rest.find(first).and_then(|offset| rest[..offset].rfind("\n\n")).ok_or_else(|| {
-                format!("the header has no {first:?} to begin {heading:?}; correct SECTIONS")
+                format!("cannot find {first:?}, which starts section {heading:?}; update SECTIONS")
             })?;
         let rule = "=".repeat(90);
         output += &format!("{}\n\n// {rule}\n// {number}. {heading}\n// {rule}", &rest[..begin]);

@@ -26,20 +26,20 @@ impl Changelog {
         let invalid = |what: &str| format!("packaging/deb/changelog: {what}");
         let crate_version = env!("CARGO_PKG_VERSION");
         if !text.starts_with(&format!("zk-agent ({crate_version}-")) {
-            return Err(invalid(&format!("the newest entry is not of version {crate_version}")));
+            return Err(invalid(&format!("the newest entry is not for version {crate_version}")));
         }
         let trailer = text.lines().find(|line| line.starts_with(" -- "));
-        let trailer = trailer.ok_or_else(|| invalid("an entry without its last line"))?.to_owned();
+        let trailer = trailer.ok_or_else(|| invalid("the trailer line is missing"))?.to_owned();
         if let Some(version) = version {
             let head = format!("zk-agent ({version}) unstable; urgency=medium");
             text = format!("{head}\n\n  * The same source once more.\n\n{trailer}\n\n{text}");
         }
         let full = text.split(['(', ')']).nth(1).unwrap_or_default();
-        let split = full.rsplit_once('-').ok_or_else(|| invalid("a version without a revision"))?;
+        let split = full.rsplit_once('-').ok_or_else(|| invalid("the version has no revision"))?;
         let version = split.0.to_owned();
         let release = split.1.to_owned();
         let time =
-            trailer.split_once(">  ").ok_or_else(|| invalid("a last line without a time"))?.1;
+            trailer.split_once(">  ").ok_or_else(|| invalid("the trailer line has no date"))?.1;
         let seconds = date(time, "+%s")?;
         let day = date(time, "+%Y-%m-%d")?;
         Ok(Changelog { text, version, release, seconds, day })

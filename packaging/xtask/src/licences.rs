@@ -21,7 +21,7 @@ pub fn third_parties(
         .values()
         .filter(|linked| linked.checksum.is_some() && linked.linked_into.contains(name));
     let mut text = String::from(
-        "It holds, linked into it, the standard library of Rust (MIT or Apache-2.0) and these \
+        "This software includes the Rust standard library (MIT or Apache-2.0) and these \
          crates:\n\n",
     );
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -51,7 +51,7 @@ fn source_directory(linked: &LinkedCrate) -> Result<PathBuf, String> {
     places
         .into_iter()
         .find(|place| place.is_dir())
-        .ok_or_else(|| format!("{name} is not unpacked; cargo fetch does it"))
+        .ok_or_else(|| format!("{name} is not unpacked; run cargo fetch first"))
 }
 
 /// Returns the license texts in a crate's directory, preferring MIT if the crate offers a choice.

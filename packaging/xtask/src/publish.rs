@@ -89,7 +89,7 @@ fn check(options: &PublishOptions) -> Result<(), String> {
         && ![repository::POOL, repository::PACKAGES].iter().all(|part| previous.join(part).is_dir())
     {
         let previous = previous.display();
-        return Err(format!("--previous {previous}: not a folder of cargo xtask publish"));
+        return Err(format!("--previous {previous}: not created by cargo xtask publish"));
     }
     if let Some(out) = &options.out
         && out.exists()
@@ -112,7 +112,7 @@ pub fn run(options: PublishOptions, root: &Path, target: &Path) -> Result<(), St
     let glibc_versions = glibc_versions(&builders)?;
     let signer = options.key.as_deref().map(Signer::new).transpose()?;
     let out = options.out.clone().unwrap_or_else(|| target.join("publish"));
-    let name = out.file_name().ok_or("--out needs the name of a folder")?;
+    let name = out.file_name().ok_or("--out must end in a directory name")?;
     let partial = format!("{}.partial-{}", name.display(), std::process::id());
     let work = WorkDir::at(out.with_file_name(partial))?;
     let sbom = sbom::cyclonedx(&builders, &glibc_versions)?;
@@ -250,14 +250,14 @@ fn packages(folder: &Path, kind: &str) -> Result<Vec<PathBuf>, String> {
     found.retain(|file| file.extension().is_some_and(|extension| extension == kind));
     if found.is_empty() {
         return Err(format!(
-            "{} holds no .{kind}; cargo xtask {kind} builds them",
+            "{} contains no .{kind} files; build them with cargo xtask {kind}",
             folder.display()
         ));
     }
     for file in &found {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         if !name.split(['_', '-']).any(|part| part == VERSION) {
-            return Err(format!("{} is not of version {VERSION}", file.display()));
+            return Err(format!("{} does not match version {VERSION}", file.display()));
         }
     }
     Ok(found)

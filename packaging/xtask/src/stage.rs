@@ -101,7 +101,7 @@ pub fn format(root: &Path) -> Result<String, String> {
     let text = host::read(&file)?;
     let line = text.lines().find_map(|line| line.strip_prefix("pub const FORMAT: u32 = "));
     let number = line.and_then(|line| line.strip_suffix(';'));
-    number.map(str::to_owned).ok_or_else(|| format!("{} names no FORMAT", file.display()))
+    number.map(str::to_owned).ok_or_else(|| format!("{} does not define FORMAT", file.display()))
 }
 
 struct Stage<'a> {
@@ -236,7 +236,7 @@ pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
     }
     let built = packages(from)?;
     if built.is_empty() {
-        return Err(format!("{} holds no .{kind}", from.display()));
+        return Err(format!("{} contains no .{kind} files", from.display()));
     }
     for file in built {
         let to = out.join(file.file_name().unwrap_or_default());
