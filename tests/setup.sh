@@ -163,6 +163,15 @@ host_root() { # host_root SUITE PACKAGES
     tar -C "$work/root" -cf root.tar .
 }
 
+# Downloads packages for the host in root-SUITE, with the dependencies that it lacks.
+host_debs() { # host_debs SUITE PACKAGE..
+    tar -C "$work" -xf "$ZKPEER/root-$1/root.tar"
+    cp /etc/hosts /etc/resolv.conf "$work/etc/"
+    chroot "$work" apt-get -qq -o APT::Sandbox::User=root -o Acquire::Languages=none update
+    chroot "$work" apt-get -qq -o APT::Sandbox::User=root --download-only --no-install-recommends install "${@:2}"
+    mv "$work"/var/cache/apt/archives/*.deb .
+}
+
 apache() {
     packages java=default-jdk-headless mvn=maven
     folder zk39 jars "$here/pom.xml"
@@ -216,6 +225,10 @@ everything() {
     folder examples-venv venv "$here/../docs/examples/python/requirements.txt"
     folder root-bookworm host_root bookworm locales
     folder root-trixie host_root trixie locales
+    folder root-bullseye host_root bullseye locales
+    for name in bullseye bookworm trixie; do folder needrestart-$name host_debs $name needrestart; done
+    packages qemu-system-x86 xfsprogs
+    folder kernel-trixie host_debs trixie linux-image-cloud-amd64
     folder root-ssh host_root bookworm openssh-server,openssh-client
     folder root-rpm host_root bookworm rpm,dnf,python3-dnf
     # What Debian's zookeeper runs on, without the desktop that default-jre brings.

@@ -1,5 +1,7 @@
 """What the Python tests share: a wait, ports, four-letter words, and the client protocol. Servers are on loopback."""
 
+from __future__ import annotations
+
 import contextlib
 import fcntl
 import os
