@@ -1,0 +1,50 @@
+#!/usr/bin/env python3
+"""usage: arm64_units.py [CARGO_TEST_ARGUMENT..]
+
+Goal: the unit tests of all released crates pass on arm64.
+Method: the release toolchain cross-compiles them, and qemu-user runs them on glibc 2.28.
+"""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+from installation import TOOLCHAIN, TOP, only
+
+TARGET = "aarch64-unknown-linux-gnu"
+CRATES = ("zk-wire", "zk-secure", "zk-config", "zk-core", "zk-agent", "zkclient", "zkctl")
+SKIPPED = (
+    # It executes its own binary, which would require registering the emulator with the kernel.
+    "sigbus_in_a_map_is_a_disk_error",
+    # This exhaustive search takes minutes even without emulation.
+    "every_subset_of_unwritten_sectors_keeps_what_was_acknowledged",
+)
+
+
+def main() -> int:
+    tools = f"{TOOLCHAIN}/bin/aarch64-conda-linux-gnu"
+    libgcc = only(TOOLCHAIN, "lib/gcc/aarch64-*/*/libgcc_s.so.1").parent
+    sysroot = f"{TOOLCHAIN}/aarch64-conda-linux-gnu/sysroot"
+    # The default CPU model has pointer authentication, which is very slow to emulate.
+    runner = ["qemu-aarch64", "-cpu", "neoverse-n1", "-L", sysroot, "-E", f"LD_LIBRARY_PATH={libgcc}"]
+    settings = [
+        f"target.{TARGET}.linker='{tools}-gcc'",
+        f"target.{TARGET}.runner={runner}",
+        "profile.dev.debug=false",
+        "profile.dev.incremental=false",
+        "profile.dev.package.zk-agent.opt-level=0",
+        "profile.dev.package.zk-core.opt-level=0",
+        "profile.dev.package.rustls.opt-level=0",
+    ]
+    command = [f"{TOOLCHAIN}/bin/cargo", "test", "--locked", "--no-fail-fast", "--target", TARGET]
+    command += ["--lib", "--bin=zkctl", *(f"--package={crate}" for crate in CRATES)]
+    command += [f"--config={setting}" for setting in settings]
+    command += [*sys.argv[1:], "--", *(f"--skip={name}" for name in SKIPPED)]
+    compilers = {"RUSTC": f"{TOOLCHAIN}/bin/rustc", "TARGET_CC": f"{tools}-gcc", "TARGET_AR": f"{tools}-ar"}
+    return subprocess.run(command, cwd=TOP, env={**os.environ, **compilers}).returncode
+
+
+if __name__ == "__main__":
+    sys.exit(main())
