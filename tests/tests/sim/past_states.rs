@@ -125,7 +125,7 @@ fn compare(world: &World, search: Search<'_>, gap: HistoryGap, seed: u64) -> usi
         let found = search.run(|it| state::before(it, it.find(Moment::Zxid(zxid))?, &config));
         let is_in_gap = gap.after < zxid && zxid <= gap.through;
         let tree = match found {
-            Err(HistoryError::TooEarly(..)) if is_in_gap && gap.after == Zxid::ZERO => continue,
+            Err(HistoryError::TooEarly { .. }) if is_in_gap && gap.after == Zxid::ZERO => continue,
             Err(HistoryError::InGap(found)) if is_in_gap && found == gap => continue,
             found => found.unwrap_or_else(|error| panic!("seed {seed}, {zxid}: {error}")).0.tree,
         };

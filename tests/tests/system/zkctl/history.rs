@@ -216,7 +216,7 @@ fn a_search_goes_on_where_it_was_stopped_and_notices_a_purge() {
         let found = Vec::from_iter(purged.changes().map(|it| it.0.header.zxid));
         assert!(zxids.ends_with(&found) && (1..120).contains(&found.len()), "{found:?}");
         assert_eq!(
-            purged.error.map(|it| matches!(it, HistoryError::TooEarly(..))),
+            purged.error.map(|it| matches!(it, HistoryError::TooEarly { .. })),
             since.map(|_| true)
         );
         assert_eq!(list_snapshots(&folders.data).unwrap().len(), 3);
