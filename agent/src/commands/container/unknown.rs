@@ -157,6 +157,7 @@ impl UnknownVariable<'_> {
         match self.value.to_ascii_lowercase().as_str() {
             "enable" | "enabled" | "required" => Some(true),
             "none" | "disabled" => Some(false),
+            "" => None,
             other => secure::parse_switch(other),
         }
     }
