@@ -6,10 +6,10 @@ use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use zk_agent::commands::args::{self, Command};
 use zk_agent::commands::config_source::{default_config_file, load_offline, settings_source};
-use zk_agent::commands::line::{self, Command};
 use zk_agent::commands::offline::{self, Job};
-use zk_agent::commands::tools::lines::mark_incomplete;
+use zk_agent::commands::tools::json_lines::mark_incomplete;
 use zk_agent::commands::tools::run::{self, Arguments, Failure, Tool};
 use zk_agent::commands::{check, container, history, reload};
 use zk_agent::disk::directory::aside::log_dir_of;
@@ -22,7 +22,7 @@ use zk_agent::start;
 const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's feature bugs");
 
 fn main() -> ExitCode {
-    let command = match line::parse(std::env::args_os().skip(1)) {
+    let command = match args::parse(std::env::args_os().skip(1)) {
         Ok(command) => command,
         Err(error) => return report_error(error.exit_code(), &error.to_string()),
     };
@@ -40,8 +40,8 @@ fn main() -> ExitCode {
 
 fn dispatch(command: Command) -> ExitCode {
     match command {
-        Command::Help => print(&line::help()),
-        Command::Version => print(&line::version_line()),
+        Command::Help => print(&args::help()),
+        Command::Version => print(&args::version_line()),
         Command::CheckConfig { file, scope, overrides } => {
             match check::run(&settings_source(Some(file), overrides), scope) {
                 Ok(text) => print(&text),

@@ -88,11 +88,11 @@ pub use api::calls::{AddWatchMode, Data, Mode, WatcherType};
 #[doc(inline)]
 pub use api::client::{Client, Settings, Watcher, WeakClient};
 #[doc(inline)]
+pub use api::convenience::{ANY_VERSION, NO_WATCH, WATCH};
+#[doc(inline)]
 pub use api::driver::Driver;
 #[doc(inline)]
 pub use api::future::{AsyncClient, Events, Reply, UNREAD_EVENTS_MAX};
-#[doc(inline)]
-pub use api::plain::{ANY_VERSION, NO_WATCH, WATCH};
 #[doc(inline)]
 pub use error::{Error, Result};
 #[doc(inline)]

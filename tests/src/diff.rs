@@ -10,9 +10,9 @@
 //! watch events arrive before the next step.
 
 pub mod text;
-pub mod shape;
+pub mod normalize;
 pub mod value;
 pub mod plan;
-pub mod lane;
+pub mod compared_server;
 pub mod run;
 pub mod known;

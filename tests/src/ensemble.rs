@@ -1,7 +1,7 @@
 //! An ensemble of server processes on loopback.
 
 pub mod call;
-pub mod certificate;
+pub mod committed_log;
 pub mod shared;
 mod client;
 pub mod compare;
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use zk_wire::{Code, Op};
 
-use certificate::{Left, Witness};
+use committed_log::{Left, Witness};
 pub use member::Member;
 
 use crate::fixture::Conn;

@@ -7,7 +7,7 @@
 //! not panic or reserve memory for data that has not arrived, and a reader of data files must never
 //! return data that was not written.
 
-pub mod base;
+pub mod seeds;
 pub mod wire;
 pub mod core;
 pub mod peer;
@@ -104,6 +104,6 @@ pub fn corpus(target: &str) -> Vec<Vec<u8>> {
         "key_store" | "certificate" | "tls_stream" | "sasl_digest" | "jaas" | "kerberos_names" => {
             secure::corpus(target)
         }
-        _ => base::corpus(target),
+        _ => seeds::corpus(target),
     }
 }

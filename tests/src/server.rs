@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
-use crate::manager::{Kept, Manager};
 use crate::ports::free_address;
 use crate::process::{self, Process};
 use crate::program::{earlier_binary, our_binary};
 use crate::scratch::Scratch;
+use crate::service_manager::{Kept, Manager};
 use crate::tools::{self, Release};
 use crate::{four_letter, wait};
 

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use zk_wire::Zxid;
 
-use crate::history::LogPiece;
 use crate::ids::{ConnId, Epochs, PeerId, Port};
+use crate::leader_command::Order;
 use crate::load::Recovered;
 use crate::members::Members;
-use crate::order::Order;
+use crate::txn_cache::LogPiece;
 
 /// The result of one step of a client's SASL authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,12 +10,12 @@ use zk_wire::request::AclList;
 use zk_wire::{Acl, StatPersisted, Zxid};
 
 use crate::config::Config;
-use crate::history::History;
 use crate::ids::Epochs;
 use crate::tree::assembly::Assembly;
-use crate::tree::stock::Stock;
+use crate::tree::preallocation::Stock;
 use crate::tree::{DataTree, acl_table};
 use crate::txn::{Body, Txn, TxnHeader};
+use crate::txn_cache::History;
 
 /// Replays a transaction, ignoring errors about znodes that are missing or already exist.
 pub(crate) fn replay(tree: &mut DataTree, header: &TxnHeader, body: &Body<'_>) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use zk_core::Replica;
 use zk_core::histogram::{Distribution, Histogram};
-use zk_core::measures::{Queue, Sizes, by_namespace};
+use zk_core::metrics::{Queue, Sizes, by_namespace};
 use zk_core::replica::ServerRole;
 use zk_core::tree::quota::Track;
 use zk_wire::Op;

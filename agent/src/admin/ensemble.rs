@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use zk_core::measures::Sizes;
+use zk_core::metrics::Sizes;
 use zk_core::replica::{Replica, ServerRole};
 use zk_core::{Config, Members};
 

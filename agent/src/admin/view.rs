@@ -23,7 +23,7 @@ pub enum Order {
     /// `received` file.
     Restore(Box<Recovered>),
     /// Forwards an operator's request to the leader. The number identifies the leader's reply.
-    Leader(i64, zk_core::order::Order),
+    Leader(i64, zk_core::leader_command::Order),
     /// Adds the socket as a client connection with the given identity.
     Admit(TcpStream, CallerIdentity),
 }

@@ -8,9 +8,9 @@ use nix::errno::Errno;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{fsync, getegid};
 
-use crate::commands::committed::{committed, report_backup};
 use crate::commands::history::state_before;
-use crate::commands::tools::copy::{Backup, Wanted, backup, stream};
+use crate::commands::server_query::{committed, report_backup};
+use crate::commands::tools::backup_writer::{Backup, Wanted, backup, stream};
 use crate::commands::tools::run::Failure;
 use crate::disk::directory::folders::Folders;
 use crate::disk::directory::layout::list_segments;

@@ -11,10 +11,10 @@ use zk_core::tree::DataTree;
 use zk_wire::Zxid;
 use zk_wire::wording::{harmless, printable};
 
-use super::committed::committed;
-use super::tools::lines::{write_subtree, write_znode};
+use super::server_query::committed;
+use super::tools::json_lines::{write_subtree, write_znode};
 use super::tools::run::Failure;
-use super::tools::stored::Stored;
+use super::tools::stored_state::Stored;
 use crate::disk::directory::folders::{Folders, LOCK};
 use crate::disk::directory::identity::Identity;
 use crate::disk::error::Context;

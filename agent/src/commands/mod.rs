@@ -4,7 +4,7 @@
 
 pub mod config_source;
 pub mod tools;
-mod committed;
+mod server_query;
 pub mod history;
 pub mod backup;
 pub mod recover;
@@ -12,4 +12,4 @@ pub mod offline;
 pub mod container;
 pub mod reload;
 pub mod check;
-pub mod line;
+pub mod args;

@@ -13,16 +13,16 @@ use zk_core::{Cluster, Config, Epochs, Recovered};
 use zk_wire::tool_output::ASIDE_DIRECTORY;
 use zk_wire::{Reader, Zxid};
 
-use super::tools::describe::utc;
-use super::tools::stored::{self, Stored};
+use super::tools::stored_state::{self, Stored};
+use super::tools::txn_format::utc;
+use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::import::read_epoch;
 use crate::disk::apache::log::{LogReader, Next};
-use crate::disk::apache::names::ApacheFiles;
 use crate::disk::directory::extent::Extent;
 use crate::disk::directory::folders::{EPOCHS, Folders, IDENTITY};
 use crate::disk::directory::identity::{EPOCH_MAX, Identity, load_epochs, save_epochs};
 use crate::disk::directory::layout::{list_snapshots, snapshot_path};
-use crate::disk::directory::{aside, provenance, whole};
+use crate::disk::directory::{aside, completeness, provenance};
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::files;
 use crate::disk::log::segment_set::SegmentSet;
@@ -96,7 +96,7 @@ pub fn run(
         _locks = folders.lock()?;
         aside::finish(folders)?;
     }
-    if options.if_empty && (has_data(folders)? || whole::check_folders(folders).is_err()) {
+    if options.if_empty && (has_data(folders)? || completeness::check_folders(folders).is_err()) {
         if options.json {
             return Ok(RecoverReport::default().into_json_line());
         }
@@ -186,15 +186,19 @@ fn load(configured: &Folders, config: &Config, options: &Options) -> Result<Stor
         detail: format!("{} holds no data", dir.display()),
         remedy: "specify a backup with --from, or start empty after `zk-agent set-aside`".into(),
     };
-    let Some(from) = options.from.as_deref().map(stored::newest_backup) else {
-        whole::check_folders(configured)?;
+    let Some(from) = options.from.as_deref().map(stored_state::newest_backup) else {
+        completeness::check_folders(configured)?;
         if !options.dry_run && !has_data(configured)? {
             return Err(no_data_error(&configured.data_dir));
         }
-        return stored::of_folders(configured, None, config)?.whole();
+        return stored_state::of_folders(configured, None, config)?.whole();
     };
     if !from.is_dir() {
-        return Ok(Stored { recovered: stored::of_file(&from, config)?, txn: None, lack: None });
+        return Ok(Stored {
+            recovered: stored_state::of_file(&from, config)?,
+            txn: None,
+            lack: None,
+        });
     }
 
     // If the source is this server's dataDir or a directory set aside within it, the log is at the
@@ -208,7 +212,7 @@ fn load(configured: &Folders, config: &Config, options: &Options) -> Result<Stor
     if !has_data(&source)? {
         return Err(no_data_error(&from));
     }
-    let mut stored = stored::last_complete(&source, config)?;
+    let mut stored = stored_state::last_complete(&source, config)?;
     stored.txn = stored.txn.or_else(|| txn_of_backup(&source, stored.recovered.tree.last_zxid()));
     Ok(stored)
 }
@@ -226,8 +230,8 @@ fn txn_of_backup(backup: &Folders, zxid: Zxid) -> Option<Vec<u8>> {
 
 /// Returns whether the directories have ever stored a transaction or a snapshot.
 fn has_data(folders: &Folders) -> Result<bool> {
-    let mut found =
-        !list_snapshots(&folders.data)?.is_empty() || whole::stored_zxid(folders)? != Zxid::ZERO;
+    let mut found = !list_snapshots(&folders.data)?.is_empty()
+        || completeness::stored_zxid(folders)? != Zxid::ZERO;
     for dir in [&folders.apache_data, &folders.apache_logs] {
         found |= !ApacheFiles::list(dir).context("list", dir)?.is_empty();
     }

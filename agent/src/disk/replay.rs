@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use zk_core::tree::stock::Stock;
+use zk_core::tree::preallocation::Stock;
 use zk_wire::{StatPersisted, Zxid};
 
 /// Consecutive pieces of a zk-agent snapshot.

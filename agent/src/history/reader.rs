@@ -10,9 +10,9 @@ use zk_wire::{Reader, Zxid};
 use super::error::{HistoryError, Result};
 use super::moment::Moment;
 use super::segments::{HistoryFiles, HistoryGap, Segment, Visit};
+use crate::disk::directory::completeness;
 use crate::disk::directory::folders::Folders;
 use crate::disk::directory::identity::Identity;
-use crate::disk::directory::whole;
 use crate::disk::error::{Context, DiskError};
 use crate::disk::files::exists;
 use crate::disk::log::writer::IDLE;
@@ -87,7 +87,7 @@ impl<'a> History<'a> {
             let remedy = "specify the server's configuration file with --config";
             return Err(refusal(format!("{dir} contains no zk-agent data"), remedy));
         };
-        whole::check_folders(folders)?;
+        completeness::check_folders(folders)?;
         if exists(&folders.data.join("rewrite"))? {
             let detail = format!("the data in {dir} is being truncated or replaced");
             return Err(refusal(detail, "try again when the server is serving clients"));
@@ -106,11 +106,11 @@ impl<'a> History<'a> {
             Some(through) => through,
             None => {
                 let logged = current.map_or(Ok(newest), Segment::last)?;
-                logged.max(whole::stored_zxid(folders)?)
+                logged.max(completeness::stored_zxid(folders)?)
             }
         };
         if current.is_none() && last.counter() != 0 {
-            whole::check_end(folders, newest, last, false)?;
+            completeness::check_end(folders, newest, last, false)?;
         }
 
         let oldest_base = if damage.is_none() { bases.first() } else { None };

@@ -12,7 +12,7 @@ use super::error::{HistoryError, Result};
 use super::moment::Moment;
 use super::reader::History;
 use crate::disk::directory::identity::load_epochs;
-use crate::disk::recovery::loading::Loading;
+use crate::disk::recovery::loader_adapter::Loading;
 use crate::disk::recovery::recover::load_one;
 use crate::disk::{DiskError, Replay};
 

@@ -7,4 +7,4 @@ pub mod exposition;
 pub mod window;
 pub mod tls;
 pub mod apache;
-pub mod own;
+pub mod native;

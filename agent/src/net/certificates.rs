@@ -12,7 +12,7 @@ use zk_secure::tls::{Client, Server, Stats};
 
 use crate::settings::admin::HttpPort;
 use crate::settings::stores::{Fault, Stamp, Stores};
-use crate::settings::{QuorumTls, SecureSettings, quorum, secure};
+use crate::settings::{QuorumTls, SecureSettings, client_tls, quorum_tls};
 use crate::sys::clock;
 use crate::worker::{Pool, Wake};
 
@@ -94,11 +94,11 @@ impl InUse {
     /// # Errors
     /// Fails if a file is unreadable or invalid.
     pub fn open(stores: &Stores) -> Result<InUse, Fault> {
-        let (server, client, opened) = if stores.family == quorum::FAMILY {
-            let (configs, opened) = quorum::open(stores)?;
+        let (server, client, opened) = if stores.family == quorum_tls::FAMILY {
+            let (configs, opened) = quorum_tls::open(stores)?;
             (configs.server, Some(configs.client), opened)
         } else {
-            let (server, opened) = secure::open(stores)?;
+            let (server, opened) = client_tls::open(stores)?;
             (server, None, opened)
         };
         let expires_s = opened.own.map(|own| own.not_after);

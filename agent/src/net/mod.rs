@@ -40,7 +40,7 @@ pub mod clients;
 pub mod peers;
 
 pub use clients::Clients;
-pub use clients::client_port::{Framing, Item};
+pub use clients::framing::{Framing, Item};
 pub use listen::Listener;
 pub use peers::{PeerEvent, Peers};
 pub use ports::Ports;

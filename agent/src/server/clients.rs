@@ -9,7 +9,7 @@ use super::sasl::Sasl;
 use super::{AT_ONCE, CLIENTS, LISTENER, NEVER, SECURE};
 use crate::net::certificates::{Certificates, InUse};
 use crate::net::clients::batch::Batch;
-use crate::net::clients::client_port;
+use crate::net::clients::framing;
 use crate::net::clients::throttle::Throttle;
 use crate::net::ports::Arrival;
 use crate::net::{Clients, Ports};
@@ -133,7 +133,7 @@ impl ClientSide {
         self.chance ^= self.chance << 17;
         let chance = (self.chance >> 11) as f64 / (1u64 << 53) as f64;
 
-        let renewal = client_port::renews(frame);
+        let renewal = framing::renews(frame);
         let admitted = self.throttle.admits(renewal, now_ms, chance);
         if !admitted {
             self.table.counters.rejected += 1;

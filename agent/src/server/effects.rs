@@ -1,7 +1,7 @@
 //! Carries out the core's effects.
 
 use zk_core::effect::Level;
-use zk_core::measures::Sizes;
+use zk_core::metrics::Sizes;
 use zk_core::{Effect, Effects};
 
 use super::{ClientSide, End, Operators, Server};

@@ -12,15 +12,15 @@
 mod core;
 mod sasl;
 mod clients;
-mod members;
+mod membership;
 mod peers;
-mod manager;
+mod lifecycle;
 mod reload;
-mod operators;
+mod admin_frontend;
 mod effects;
 mod events;
 mod snapshots;
-mod operations;
+mod control;
 mod restart;
 
 use std::io;
@@ -36,10 +36,10 @@ use crate::service::memory;
 use crate::sys::clock;
 
 pub use self::core::Core;
+pub use admin_frontend::Operators;
 pub use clients::ClientSide;
-pub use manager::{Manager, keep_sockets};
-pub use members::Membership;
-pub use operators::Operators;
+pub use lifecycle::{Manager, keep_sockets};
+pub use membership::Membership;
 pub use peers::PeerSide;
 pub use reload::Reloader;
 

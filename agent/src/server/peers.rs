@@ -3,7 +3,7 @@
 use mio::Registry;
 use zk_core::{Effect, Now, Replica};
 
-use super::members::Membership;
+use super::membership::Membership;
 use super::{AT_ONCE, NEVER};
 use crate::admin::Info;
 use crate::disk::Disk;

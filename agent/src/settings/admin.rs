@@ -12,7 +12,7 @@ use zk_wire::tool_output::NO_EFFECT;
 use crate::settings::source::Source;
 use crate::settings::stores::Stores;
 use crate::settings::values::{Refusal, Scope, Values};
-use crate::settings::{PortKind, hosts, keys, quorum, secure};
+use crate::settings::{PortKind, client_tls, hosts, keys, quorum_tls};
 
 const INT_MAX: i64 = i32::MAX as i64;
 /// The prefix of the TLS settings for the metrics port.
@@ -234,7 +234,7 @@ fn admin_port(values: &Values, source: &Source) -> Result<Option<HttpPort>, Refu
     }
 
     // ZooKeeper uses only the `ssl.quorum.*` stores. Falling back to `ssl.*` is an extension.
-    let mut stores = Stores::read(values, quorum::FAMILY)?;
+    let mut stores = Stores::read(values, quorum_tls::FAMILY)?;
     if stores.key.is_none() {
         stores = Stores::read(values, "ssl.")?;
         stores.take_credentials(source.credentials.as_deref());
@@ -334,11 +334,11 @@ fn with_tls(values: &Values, port: HttpPort, stores: Stores) -> Result<HttpPort,
         let reason = format!("not set, but HTTPS on port {} requires it", port.address.port());
         return Err(values.refuse(&key, &reason, "set it to the path of the store".to_owned()));
     }
-    let opened = match secure::open(&stores) {
+    let opened = match client_tls::open(&stores) {
         Ok((server, opened)) => Some((server, opened.own.map(|own| own.not_after))),
         // The files may exist only on the target host.
         Err(error) => {
-            secure::defer(values, error);
+            client_tls::defer(values, error);
             None
         }
     };

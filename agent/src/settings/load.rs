@@ -16,7 +16,7 @@ use crate::settings::source::Source;
 use crate::settings::values::{Origin, Refusal, Values};
 use crate::settings::{
     ClientLimits, DiskSettings, EnsembleSettings, PortKind, Settings, ThrottleSettings, Whitelist,
-    Word, admin, client, credentials, digest, quorum, quorum_sasl, sasl, secure,
+    Word, admin, client, client_tls, credentials, digest, quorum_sasl, quorum_tls, sasl,
 };
 
 const INT_MAX: i64 = i32::MAX as i64;
@@ -59,7 +59,7 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
 
     let peer_sasl = quorum_sasl::read(values, source, ensemble.as_ref())?;
     let requires_peer_sasl = peer_sasl.as_ref().is_some_and(|peer_sasl| peer_sasl.insists);
-    let tls = quorum::read(values, ensemble.as_ref(), requires_peer_sasl)?;
+    let tls = quorum_tls::read(values, ensemble.as_ref(), requires_peer_sasl)?;
     if let Some(ensemble) = &mut ensemble {
         ensemble.peers.tls = tls;
         ensemble.peers.sasl = peer_sasl;
@@ -72,7 +72,7 @@ fn assemble(config: &ServerConfig) -> Result<Settings, Refusal> {
     }
     let standalone_line = if ensemble.is_none() { list.servers.values().next() } else { None };
     let secure = if client.secure.is_some() || client.kind != PortKind::Plain {
-        Some(secure::read(values, client.secure, source)?)
+        Some(client_tls::read(values, client.secure, source)?)
     } else {
         None
     };

@@ -14,9 +14,9 @@ pub mod effective;
 pub mod credentials;
 pub mod ensemble;
 pub mod stores;
-pub mod ids;
-pub mod secure;
-pub mod quorum;
+pub mod certificate_identity;
+pub mod client_tls;
+pub mod quorum_tls;
 pub mod sasl;
 pub mod admission;
 pub mod quorum_sasl;
@@ -30,18 +30,20 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 pub use zk_config::client::PortKind;
-pub use zk_config::{client, files, hosts, keys, misspelt, own_id, paths, servers, source, values};
+pub use zk_config::{
+    client, files, hosts, keys, own_id, paths, servers, source, unknown_keys, values,
+};
 use zk_core::{Config, EnsembleConfig};
 
+pub use client_tls::SecureSettings;
 use effective::Effective;
 pub use four_letter::{Whitelist, Word};
 pub use io_threads::IoThreads;
 use keys::Part;
 pub use load::load;
-pub use quorum::QuorumTls;
 pub use quorum_sasl::QuorumSasl;
+pub use quorum_tls::QuorumTls;
 pub use sasl::SaslSettings;
-pub use secure::SecureSettings;
 use servers::ServerLine;
 pub use source::Source;
 pub use values::{Refusal, Warning};
@@ -214,7 +216,7 @@ impl Settings {
             (Part::ClientTls, self.secure.is_some()),
             (Part::PeerTls, peer_tls),
             (Part::ClientStores, self.secure.is_some() || has_stores(&self.admin.port, "ssl.")),
-            (Part::PeerStores, peer_tls || has_stores(&self.admin.port, quorum::FAMILY)),
+            (Part::PeerStores, peer_tls || has_stores(&self.admin.port, quorum_tls::FAMILY)),
             (Part::Logins, self.sasl.is_some() || peer_sasl),
             (Part::Sasl, self.sasl.is_some()),
             (Part::PeerSasl, peer_sasl),

@@ -12,7 +12,7 @@ use zk_core::Config;
 
 use crate::settings::ensemble::{Locations, ensemble};
 use crate::settings::load::read;
-use crate::settings::{PortKind, Refusal, SecureSettings, Source, client, secure};
+use crate::settings::{PortKind, Refusal, SecureSettings, Source, client, client_tls};
 
 /// The location of a server's data, and the information needed to connect to the server.
 pub struct Offline {
@@ -42,7 +42,7 @@ fn assemble(source: &Source, needs_port: bool) -> Result<Offline, Refusal> {
         let client =
             client::ports(values, source, &list, member.as_ref().map(|member| &member.line))?;
         if client.kind == PortKind::Secure {
-            secure::read(values, None, source).ok().map(|tls| (client.address, Some(tls)))
+            client_tls::read(values, None, source).ok().map(|tls| (client.address, Some(tls)))
         } else {
             Some((client.address, None))
         }

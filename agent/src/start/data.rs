@@ -8,10 +8,10 @@ use zk_core::{Cluster, Config, EmptyDisk, Epochs, Recovered, Replica};
 use zk_wire::Zxid;
 
 use super::{Failure, chance, system};
+use crate::disk::directory::completeness::has_new_log_disk;
 use crate::disk::directory::folders::Folders;
 use crate::disk::directory::identity::{Identity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
-use crate::disk::directory::whole::has_new_log_disk;
 use crate::disk::directory::{aside, provenance};
 use crate::disk::recovery::load::{Loaded, load, without_data};
 use crate::disk::recovery::lost_files;

@@ -2,7 +2,7 @@
 //!
 //! `ZK_WRITE_MANUAL=1 cargo test manual` writes it.
 
-use zk_agent::commands::line::help;
+use zk_agent::commands::args::help;
 use zk_agent::metrics::table::{MetricFamily, NATIVE_METRICS};
 use zk_agent::settings::keys::{self, Key, Part, Preset, SECTIONS, Support, ValueType};
 

@@ -8,7 +8,7 @@ pub mod keys;
 pub mod names;
 pub mod password;
 pub mod hosts;
-pub mod misspelt;
+pub mod unknown_keys;
 pub mod values;
 pub mod source;
 pub mod files;

@@ -11,7 +11,7 @@ use zk_wire::tool_output::{NO_EFFECT, NO_EFFECT_YET, UNKNOWN_KEY};
 use zk_wire::wording::printable;
 
 use crate::keys::{self, Decides, Key, Part, Support, ValueType};
-use crate::misspelt;
+use crate::unknown_keys;
 
 /// The place where a setting was defined.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -451,7 +451,7 @@ impl Values {
             let remedy = format!("begin the line with {intended}, without -D or a byte order mark");
             return self.check_ignored(name, value, intended, remedy);
         }
-        if let Some((reason, remedy)) = misspelt::decisive(name, value) {
+        if let Some((reason, remedy)) = unknown_keys::decisive(name, value) {
             return Err(self.refuse(name, &reason, remedy));
         }
         if let Some(rest) = name.strip_prefix("zookeeper.")

@@ -14,7 +14,7 @@
 //! version=<hex>                                      no newline after it
 //! ```
 
-mod fault;
+mod error;
 mod host;
 mod quorum;
 
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 use crate::properties;
 
-pub use fault::{ConfigError, Fault};
+pub use error::{ConfigError, Fault};
 pub use host::{HostPort, is_wildcard};
 
 /// The maximum size of a membership in text form, which must fit in an election notification.

@@ -6,6 +6,6 @@ pub mod calls;
 mod blocking;
 pub mod multi;
 pub mod driver;
-pub mod plain;
+pub mod convenience;
 pub mod recipes;
 pub mod future;

@@ -2,7 +2,7 @@
 
 use std::ffi::{CString, c_void};
 
-use super::border::{UserData, border, sized};
+use super::boundary::{UserData, border, sized};
 use super::failure::{fail, fail_of};
 use super::registry::{self, Entry, zkc_client_t};
 use super::result::zkc_result_t;

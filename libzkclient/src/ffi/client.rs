@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zk_wire::Zxid;
 use zk_wire::connect::PASSWORD_BYTES;
 
-use super::border::{UserData, border, caught, sized, text, text_or_none};
+use super::boundary::{UserData, border, caught, sized, text, text_or_none};
 use super::call::{fill, watcher};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::failure::{cut, fail};

@@ -11,7 +11,7 @@ use std::ffi::{c_char, c_void};
 
 use zk_wire::request::ReconfigRequest;
 
-use super::border::{border, bytes, sized, text, text_or_none};
+use super::boundary::{border, bytes, sized, text, text_or_none};
 use super::call::{Owned, make, plain, zkc_call_t};
 use super::codes::ZKC_OK;
 use super::registry::{self, zkc_client_t};

@@ -2,7 +2,7 @@
 
 use std::ffi::{CString, c_char, c_void};
 
-use super::border::{UserData, border};
+use super::boundary::{UserData, border};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::types::zkc_drop_fn;
 use crate::runtime::sync::RwLock;

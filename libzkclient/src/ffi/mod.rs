@@ -11,7 +11,7 @@
 
 pub mod codes;
 pub mod failure;
-mod border;
+mod boundary;
 pub mod types;
 pub mod result;
 mod registry;

@@ -4,7 +4,7 @@ use std::ffi::{c_char, c_void};
 
 use zk_wire::{Acl, Op};
 
-use super::border::{bytes, list, text};
+use super::boundary::{bytes, list, text};
 use super::call::{make, zkc_call_t};
 use super::data::mode_of;
 use super::registry::zkc_client_t;

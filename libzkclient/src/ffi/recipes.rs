@@ -6,7 +6,7 @@
 use std::ffi::{c_char, c_void};
 use std::time::Duration;
 
-use super::border::{UserData, border, bytes, text};
+use super::boundary::{UserData, border, bytes, text};
 use super::call::{on, plain};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
 use super::failure::fail;

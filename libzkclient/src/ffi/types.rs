@@ -4,7 +4,7 @@ use std::ffi::{c_char, c_void};
 
 use zk_wire::{Acl, Stat};
 
-use super::border;
+use super::boundary;
 use crate::error::{Error, Result};
 
 /// A znode's metadata.
@@ -166,7 +166,7 @@ pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<A
     }
 
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let entries = unsafe { border::list("acl", acl, count) }?;
+    let entries = unsafe { boundary::list("acl", acl, count) }?;
     if entries.is_empty() {
         return Err(Error::argument("acl", "must not be empty; pass NULL to use the open ACL"));
     }
@@ -175,9 +175,9 @@ pub(super) unsafe fn acl_of(acl: *const zkc_acl_t, count: usize) -> Result<Vec<A
         .iter()
         .map(|entry| {
             // SAFETY: the caller guarantees that each pointer is valid or NULL.
-            let scheme = unsafe { border::text("acl.scheme", entry.scheme) }?;
+            let scheme = unsafe { boundary::text("acl.scheme", entry.scheme) }?;
             // SAFETY: the caller guarantees that each pointer is valid or NULL.
-            let id = unsafe { border::text("acl.id", entry.id) }?;
+            let id = unsafe { boundary::text("acl.id", entry.id) }?;
             Ok(Acl::new(entry.perms, scheme, id))
         })
         .collect()

@@ -2,7 +2,7 @@
 
 use std::ffi::c_char;
 
-use super::border::text;
+use super::boundary::text;
 use super::call::{make, zkc_call_t};
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;

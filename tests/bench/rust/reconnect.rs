@@ -15,9 +15,9 @@ use zk_secure::tls::{Client, Names, Settings, TlsStream};
 use zk_wire::Reader;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 
+use crate::credentials::Files;
 use crate::fixture::Conn;
 use crate::raw::{framed, new_session};
-use crate::secured::Files;
 use crate::server::{Kind, Options, Server};
 use crate::tunnel::settings;
 

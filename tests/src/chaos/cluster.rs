@@ -7,7 +7,7 @@ use zk_agent::disk::EXIT_DISK;
 
 use super::net::{self, Net, PORTS};
 use super::node::{CLIENT_PORT, Node};
-use crate::ensemble::certificate::{Left, Witness};
+use crate::ensemble::committed_log::{Left, Witness};
 use crate::{four_letter, wait};
 
 /// The bounds of the pause between log scans. The pause grows with the duration of a scan, so that
@@ -188,7 +188,7 @@ impl Cluster {
     ///
     /// # Panics
     /// Panics if the logs contradict each other, or if a server logged a digest mismatch.
-    pub fn finish(mut self) -> crate::ensemble::certificate::Log {
+    pub fn finish(mut self) -> crate::ensemble::committed_log::Log {
         for node in &mut self.nodes {
             node.kill();
         }

@@ -10,8 +10,8 @@ use zk_agent::disk::EXIT_DISK;
 use super::disk::Disk;
 use super::net;
 
-use crate::manager::Manager;
 use crate::process::Process;
+use crate::service_manager::Manager;
 
 pub const CLIENT_PORT: u16 = 2181;
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::cluster::Cluster;
 use super::net::Cut;
 use super::recipes::Recipes;
-use crate::ensemble::certificate;
+use crate::ensemble::committed_log;
 use crate::ensemble::load::{self, Load, Plan, Use};
 use crate::history::{Promises, Summary};
 use crate::rng::Rng;
@@ -348,7 +348,7 @@ impl Run {
         };
         let mut log = self.cluster.finish();
         // Ignore the transactions of kazoo's clients, which use a separate part of the tree.
-        log.retain(|_, txn| !kazoo_sessions.contains(&certificate::session(txn)));
+        log.retain(|_, txn| !kazoo_sessions.contains(&committed_log::session(txn)));
         load::verify(entries, &log, &promises)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use zk_wire::Op;
 
-use crate::diff::lane::{Lane, SILENT, Said};
+use crate::diff::compared_server::{Lane, SILENT, Said};
 use crate::diff::plan::{self, Handshake, Mode, Request};
 use crate::diff::text;
 use crate::diff::value::{SUPER_DIGEST, Seen};

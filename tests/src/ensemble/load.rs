@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use super::certificate::{self, Log};
 use super::client::Client;
+use super::committed_log::{self, Log};
 use super::compare;
 use super::shared::Shared;
 pub use super::shared::{Plan, Use};
@@ -133,7 +133,7 @@ pub fn verify(entries: Vec<Entry>, log: &Log, promises: &Promises) -> Summary {
         _ => None,
     };
     let closes: BTreeSet<(i64, i32)> = entries.iter().filter_map(close).collect();
-    let mut txns = certificate::committed(log);
+    let mut txns = committed_log::committed(log);
     // A rejected `closeSession` is logged as an error transaction, but it is not a write.
     txns.retain(|txn| {
         let refused = matches!(txn.kind, Kind::Refused(_));

@@ -4,7 +4,7 @@ use zk_core::txn::Txn;
 use zk_core::{Config, Loader};
 use zk_wire::frame::{self, Cut};
 
-use super::base;
+use super::seeds;
 use crate::drive::{Driver, Stimulus, chaos, load};
 
 /// Checks that decoding and loading a transaction never panics.
@@ -50,5 +50,5 @@ pub fn session_stream(bytes: &[u8]) {
 
 /// Returns the transactions of a session that sends one request of each kind.
 pub fn txns() -> Vec<Vec<u8>> {
-    run_stream(&base::session()).log.into_iter().map(|(_, txn)| txn).collect()
+    run_stream(&seeds::session()).log.into_iter().map(|(_, txn)| txn).collect()
 }

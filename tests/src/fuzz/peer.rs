@@ -14,7 +14,7 @@ use zk_core::{
 use zk_wire::Op;
 use zk_wire::header::RequestHeader;
 
-use super::base;
+use super::seeds;
 use crate::record;
 use crate::sim::disk::Disk;
 
@@ -377,7 +377,7 @@ fn frames() -> Vec<Vec<u8>> {
         (Op::SET_DATA, record::set_data("/a", Some(b"more"), 0)),
         (Op::SYNC, record::path("/")),
     ];
-    let mut frames = vec![base::handshake(Some(false))];
+    let mut frames = vec![seeds::handshake(Some(false))];
     for (xid, (op, record)) in (1..).zip(requests) {
         let mut body = Vec::new();
         RequestHeader { xid, op }.encode(&mut body);

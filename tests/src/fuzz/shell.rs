@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zk_agent::admin::http::Request;
 use zk_agent::admin::http::body::Body;
 use zk_agent::history::Moment;
-use zk_agent::net::clients::client_port::{Framing, Item};
+use zk_agent::net::clients::framing::{Framing, Item};
 use zk_agent::net::peers::exchange::{self, Action, Packet, Party};
 use zk_agent::net::peers::hosts::Hosts;
 use zk_agent::settings::properties::parse_properties;

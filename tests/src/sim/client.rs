@@ -10,8 +10,8 @@ use zk_wire::request::SetWatchesRequest;
 use zk_wire::watch::{WatcherEvent, event};
 use zk_wire::{Code, Op, frame};
 
-use super::asks;
 use super::mirror::Mirror;
+use super::requests;
 use crate::drive::model::{Answer, Change};
 use crate::history::record::Touch;
 use crate::history::{Entry, Event, Reply, Request};
@@ -235,15 +235,15 @@ impl Client {
             return self.ping(record.now_ms);
         }
         if self.habit == Habit::Appends {
-            return self.ask_for(asks::append(record.calls), record);
+            return self.ask_for(requests::append(record.calls), record);
         }
 
         let known: Vec<(String, i32)> =
             self.known.iter().map(|(path, version)| (path.clone(), *version)).collect();
         let request = match rng.below(150) {
             0 => Request::Close,
-            _ if self.habit == Habit::Reads => asks::read(rng, &known),
-            _ => asks::request(rng, record.calls + 1, &known),
+            _ if self.habit == Habit::Reads => requests::read(rng, &known),
+            _ => requests::request(rng, record.calls + 1, &known),
         };
         self.ask_for(request, record)
     }
@@ -253,7 +253,7 @@ impl Client {
         let mut out = Vec::new();
         self.xid += 1;
         record.calls += 1;
-        asks::encode(self.xid, &request, &mut out);
+        requests::encode(self.xid, &request, &mut out);
         let call = record.calls;
         let session = self.session;
         let cxid = self.xid;
@@ -314,7 +314,7 @@ impl Client {
             } else {
                 let mut out = Vec::new();
                 self.xid += 1;
-                asks::encode_add_watch(self.xid, "/", true, &mut out);
+                requests::encode_add_watch(self.xid, "/", true, &mut out);
                 mirror.asked = Some(self.xid);
                 frames.push(out);
             }
@@ -489,7 +489,7 @@ impl Client {
 
         self.answered += 1;
         self.take_patience(record.now_ms);
-        let reply = asks::decode(&pending.request, header, reader);
+        let reply = requests::decode(&pending.request, header, reader);
         let reply = reply.map_err(|error| format!("{:?}: {error}", pending.request))?;
         let reads =
             pending.request.read_path().is_some() || matches!(pending.request, Request::Close);

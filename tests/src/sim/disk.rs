@@ -6,7 +6,7 @@
 
 mod copies;
 mod damage;
-mod refusal;
+mod io_errors;
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use zk_wire::Zxid;
 
 use crate::rng::Rng;
 pub use damage::Damage;
-pub use refusal::{Errand, Refusal, Refused};
+pub use io_errors::{Errand, Refusal, Refused};
 
 /// The kind of crash, which determines what data can be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

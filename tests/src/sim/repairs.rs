@@ -6,7 +6,7 @@ use zk_core::zab::notification;
 use zk_core::zab::packet::kind;
 use zk_wire::Zxid;
 
-use super::stage::{Stage, create_txn};
+use super::peer_harness::{Stage, create_txn};
 
 /// A follower acknowledges a transaction, is damaged, installs a database without that transaction
 /// and crashes. The leader may still commit it with the old acknowledgment, so the follower must

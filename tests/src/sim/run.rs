@@ -3,7 +3,7 @@
 use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_wire::Zxid;
 
-use super::disks::HANG_MS_MAX;
+use super::disk_faults::HANG_MS_MAX;
 use super::invariants::{Held, broken};
 use super::net::{End, Packet};
 use super::{Story, World};

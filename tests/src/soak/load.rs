@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use zk_wire::Op;
 use zk_wire::connect::ConnectResponse;
 
-use super::link::{Link, Trouble};
+use super::connection::{Link, Trouble};
 use super::tree::{HOT, base, data, hot, own};
 use crate::record;
 use crate::rng::Rng;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use super::growth::Figure;
-use super::record::Reading;
+use super::samples::Reading;
 use crate::four_letter;
 use crate::server::Server;
 

@@ -4,11 +4,11 @@
 //! between the beginning and the end of a run is therefore caused by the server.
 
 pub mod growth;
-pub mod record;
+pub mod samples;
 pub(crate) mod measure;
-mod link;
+mod connection;
 mod tree;
 mod load;
 mod probe;
-mod watch;
+mod sampler;
 pub mod run;

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Op;
 
+use super::connection::{Link, Trouble};
 use super::growth::{Figure, part_below};
-use super::link::{Link, Trouble};
 use super::load::Shared;
-use super::record::Reading;
+use super::samples::Reading;
 use super::tree::PROBE;
 use crate::record;
 

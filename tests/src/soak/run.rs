@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use super::load::{self, CLIENTS, Shared};
 use super::probe::{self, Latencies};
+use super::sampler::Watch;
 use super::tree;
-use super::watch::Watch;
 use crate::ensemble::Ensemble;
 use crate::rng::Rng;
 use crate::server::{Kind, Server};

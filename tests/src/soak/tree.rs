@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Op;
 
-use super::link::{Link, Trouble};
+use super::connection::{Link, Trouble};
 use crate::record;
 use crate::rng::Rng;
 

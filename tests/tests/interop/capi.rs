@@ -12,13 +12,13 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use zk_tests::credentials::Files;
 use zk_tests::fake_server::hostile;
 use zk_tests::fixture;
 use zk_tests::ports::free_address;
 use zk_tests::program::{c_library, profile_dir, root, run};
 use zk_tests::rng::Rng;
 use zk_tests::scratch::Scratch;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::{tool, with_valgrind};
 

@@ -1,6 +1,6 @@
 //! The client library by SASL with Apache servers, which have it by a JAAS file.
 
-use zk_tests::secured::Files;
+use zk_tests::credentials::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::Release;
 use zk_wire::Code;

@@ -3,9 +3,9 @@
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
+use zk_tests::credentials::Files;
 use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::ports::free_address;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::{Release, tool};
 use zk_tests::{program, wait};

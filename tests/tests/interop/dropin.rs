@@ -8,12 +8,12 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use zk_tests::credentials::Files;
 use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::fixture::{self, Conn};
 use zk_tests::process::Process;
 use zk_tests::program::{c_library, root};
 use zk_tests::scratch::Scratch;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::{Release, installed, tool, with_valgrind};
 use zk_tests::wait::DEADLINE;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use zk_secure::certificate::{self, der};
 use zk_secure::store;
 use zk_secure::tls::{Client, Settings, TlsStream};
+use zk_tests::credentials::Files;
 use zk_tests::rng::Rng;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::tool;
 

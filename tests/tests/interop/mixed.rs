@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use zk_tests::ensemble::certificate::Left;
+use zk_tests::ensemble::committed_log::Left;
 use zk_tests::ensemble::load::{Load, Plan, Use};
 use zk_tests::ensemble::{Ensemble, compare};
 use zk_tests::fixture::Conn;

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use zk_agent::settings::Word;
+use zk_tests::credentials::Files;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
 use zk_tests::four_letter::ask;
 use zk_tests::ports::free_address;
 use zk_tests::process::{self, Process};
 use zk_tests::program::{our_binary, zkctl_binary};
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::{four_letter, record, tools, wait};
 use zk_wire::Op;

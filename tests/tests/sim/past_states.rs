@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use zk_agent::disk::directory::layout::snapshot_path;
-use zk_agent::disk::recovery::loading::Loading;
+use zk_agent::disk::recovery::loader_adapter::Loading;
 use zk_agent::disk::recovery::rewrite::{Rewrite, received_path, replace_history};
 use zk_agent::disk::snapshots::snapshot::SnapshotFile;
 use zk_agent::disk::{DataDir, LogWriter, recover};

@@ -9,7 +9,7 @@ use zk_wire::path::PathError;
 use zk_wire::wording::without_errno;
 use zkclient::Error;
 
-use crate::base::reasons;
+use crate::base::error_messages;
 
 /// Process exit codes.
 pub mod exit {
@@ -101,7 +101,7 @@ impl Failure {
             Error::Cancelled { .. } => exit::INTERRUPTED,
             _ => exit::FAILED,
         };
-        Failure::new(exit, "").because(operation, path, &reasons::of_client_error(error))
+        Failure::new(exit, "").because(operation, path, &error_messages::of_client_error(error))
     }
 
     /// Converts an error code that the server returned for an operation on `path`.
@@ -116,7 +116,7 @@ impl Failure {
             _ => exit::FAILED,
         };
         let failure = Failure { what: String::new(), exit, code: Some(code) };
-        failure.because(operation, path, &reasons::of_code(operation, path, code))
+        failure.because(operation, path, &error_messages::of_code(operation, path, code))
     }
 
     /// Replaces the message, keeping the exit code and the server's error code.

@@ -1,15 +1,15 @@
 //! Shared utilities for errors, interrupts, access to the local host and simple parsing.
 
-pub mod reasons;
+pub mod error_messages;
 pub mod failure;
 pub mod duration;
 pub mod interrupt;
 pub mod durable;
 pub mod host;
 pub mod quoting;
-pub mod readable;
+pub mod read_access;
 pub mod zoo_cfg;
 pub mod suggest;
-pub mod lines;
+pub mod input_lines;
 pub mod job;
 pub mod password;

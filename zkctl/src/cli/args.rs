@@ -15,7 +15,7 @@ use crate::commands::{
     undelete, user, wait, watch, word,
 };
 use crate::output::printer::Output;
-use crate::session::conn::{SERVERS, Target};
+use crate::session::client_session::{SERVERS, Target};
 use crate::session::secure::{Secure, WITH_VALUE};
 use crate::tree::{copy, znode};
 

@@ -11,9 +11,9 @@ use clap::CommandFactory;
 use rustyline::ExternalPrinter;
 
 use crate::base::failure::{Failure, Result, exit};
-use crate::base::lines::each_line;
+use crate::base::input_lines::each_line;
 use crate::base::quoting::split;
-use crate::base::{interrupt, reasons};
+use crate::base::{error_messages, interrupt};
 use crate::cli::args::{Command, Line, limit};
 use crate::cli::parse::{Parsed, of_shell};
 use crate::cli::prompt::{Prompt, is_interactive};
@@ -142,7 +142,7 @@ impl Shell {
                 Ok(None) => return Ok(()),
                 Err(error) => {
                     drop(conn);
-                    return self.on_session_lost(ctx, &reasons::of_client_error(&error));
+                    return self.on_session_lost(ctx, &error_messages::of_client_error(&error));
                 }
             }
         }

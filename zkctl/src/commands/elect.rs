@@ -4,9 +4,9 @@ use serde_json::json;
 use zkclient::recipes;
 
 use crate::base::failure::{Failure, Result, exit};
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
-use crate::tree::holding::{Acquired, hold, own_name, place, wait};
+use crate::tree::locked_command::{Acquired, hold, own_name, place, wait};
 
 /// The maximum number of candidates that `elect --who` counts.
 const CANDIDATES_MAX: usize = 1000;

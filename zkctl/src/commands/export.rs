@@ -7,13 +7,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use crate::base::durable::{self, FileAccess, IfExists, PendingFile};
+use crate::base::error_messages::SERVERS_OWN;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::interrupt;
-use crate::base::reasons::SERVERS_OWN;
 use crate::output::acl_text;
 use crate::output::printer::{Printer, remark};
 use crate::output::progress::Progress;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
 use crate::tree::subtree::{INCOMPLETE_LINE, at, check_acl, read, to_json};
 

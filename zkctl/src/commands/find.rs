@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::base::failure::{Result, exit};
 use crate::output::printer::kind;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
 use crate::tree::listing::start;
 use crate::tree::walk::{self, Visit};

@@ -10,9 +10,9 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::interrupt::SLICE;
 use crate::output::encoding::{Show, hex_dump, put_data, to_base64};
 use crate::output::printer::{Failures, Output, remark, stat_fields};
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
-use crate::session::feed::Feed;
+use crate::session::event_feed::Feed;
 use crate::tree::znode::print_stat;
 
 /// Prints the data of znodes. For a single znode, redirected output contains the exact bytes.

@@ -9,9 +9,9 @@ use std::os::fd::AsFd;
 
 use zkclient::calls::Mode;
 
+use crate::base::error_messages::is_servers_own;
 use crate::base::failure::{Failure, Result, exit};
-use crate::base::lines::{each_line, file_name};
-use crate::base::reasons::is_servers_own;
+use crate::base::input_lines::{each_line, file_name};
 use crate::output::printer::remark;
 use crate::output::progress::Progress;
 use crate::session::context::{Context, join};

@@ -8,9 +8,9 @@ use zkclient::recipes;
 use crate::base::failure::{Failure, Result, exit};
 use crate::commands::sessions;
 use crate::output::printer::{Output, date, hex, printable, remark};
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
-use crate::tree::holding::{Acquired, hold, own_name, place, wait};
+use crate::tree::locked_command::{Acquired, hold, own_name, place, wait};
 
 /// The maximum number of contenders that `--who` shows.
 const CONTENDERS_MAX: usize = 1000;

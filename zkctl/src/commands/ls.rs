@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
+use crate::base::error_messages;
 use crate::base::failure::Result;
-use crate::base::reasons;
 use crate::output::printer::remark;
 use crate::session::context::{Context, child};
 use crate::tree::listing::{long, start};
@@ -67,7 +67,7 @@ pub fn ls(ctx: &mut Context<'_>, args: &Ls) -> Result<()> {
     }
 
     if !args.recursive
-        && let Some(warning) = reasons::long_list(&path, &names)
+        && let Some(warning) = error_messages::long_list(&path, &names)
     {
         remark(&warning);
     }

@@ -4,9 +4,9 @@ use serde_json::json;
 
 use crate::base::failure::Result;
 use crate::ensemble::admin::local_report;
+use crate::ensemble::member_probe::Status;
 use crate::ensemble::servers::configuration;
 use crate::ensemble::states::{named, role, states, survey};
-use crate::ensemble::survey::Status;
 use crate::output::printer::Output;
 use crate::session::context::Context;
 

@@ -17,12 +17,12 @@ use zkclient::multi::{Outcome, Write};
 
 use crate::base::duration;
 use crate::base::failure::{Failure, Result};
-use crate::base::lines::{self, each_line, file_name, integer, text};
+use crate::base::input_lines::{self, each_line, file_name, integer, text};
 use crate::base::quoting::split;
 use crate::output::acl_text;
 use crate::output::encoding::take_data;
 use crate::session::context::Context;
-use crate::tree::mode::{mode_in, mode_of};
+use crate::tree::create_mode::{mode_in, mode_of};
 use crate::tree::walk::multi_failure;
 use crate::tree::znode::read_file;
 
@@ -68,7 +68,7 @@ impl Operation {
 
 fn from_json(line: &str) -> Result<Operation> {
     let fields = ["op", "path", "data", "data64", "version", "mode", "ttl", "acl"];
-    let object = &lines::object(line, &fields)?;
+    let object = &input_lines::object(line, &fields)?;
     let path = text(object, "path")?.ok_or_else(|| Failure::usage("the field path is missing"))?;
     let path = path.to_owned();
     let version = match integer(object, "version")? {

@@ -7,7 +7,7 @@ use zk_wire::path::is_inside;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::output::progress::Progress;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::{Context, join};
 use crate::tree::copy::{
     Copy, Kind, close_other, differences, other, print_counts, side, survey, transfer,

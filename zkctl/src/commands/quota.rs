@@ -9,7 +9,7 @@ use zk_wire::Acl;
 use zkclient::calls::Mode;
 
 use crate::base::failure::{Failure, Result};
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::{Context, child};
 use crate::tree::walk;
 

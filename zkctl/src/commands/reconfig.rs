@@ -4,7 +4,7 @@ use serde_json::json;
 use zk_wire::request::ReconfigRequest;
 
 use crate::base::failure::{Failure, Result};
-use crate::base::lines::{each_line, file_name};
+use crate::base::input_lines::{each_line, file_name};
 use crate::session::context::Context;
 use crate::tree::znode::{print_stat, read_file};
 

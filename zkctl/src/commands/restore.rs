@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::backup::checked::Checked;
+use super::backup::verifier::Checked;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{confirmed, of_file};
 use crate::base::interrupt;

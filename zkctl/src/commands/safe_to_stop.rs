@@ -16,11 +16,11 @@ use zk_wire::status::ServerMode;
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::admin::{Report, local_report};
 use crate::ensemble::client_addresses::joined;
+use crate::ensemble::member_probe::{Seen, ServerFault, Status, Survey, in_parallel};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{CONFIG, parse_config};
-use crate::ensemble::survey::{Seen, ServerFault, Status, Survey, in_parallel};
 use crate::output::printer::Output;
-use crate::session::conn::{Conn, Target, addresses};
+use crate::session::client_session::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
 

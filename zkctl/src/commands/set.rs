@@ -4,7 +4,7 @@ use zk_wire::{Acl, Stat};
 use zkclient::Mode;
 
 use crate::base::failure::{Failure, Result};
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
 use crate::tree::znode::{Data, create_parents, print_stat, version};
 

@@ -6,7 +6,7 @@ use crate::base::failure::{Result, exit};
 use crate::output::encoding::short;
 use crate::output::printer::Output;
 use crate::output::style::Tone;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::{Context, child};
 use crate::tree::listing::start;
 use crate::tree::walk::{self, Step};

@@ -11,14 +11,14 @@ use zkclient::multi::Write;
 
 use super::history::local_time::moment_option;
 use super::history::source::{Source, chroot, unknown_output, without_chroot};
+use crate::base::error_messages::parent;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
-use crate::base::reasons::parent;
 use crate::output::acl_text::is_shown_as;
 use crate::output::printer::{cell, printable, remark};
 use crate::output::progress::Progress;
 use crate::output::style::grouped;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
 use crate::tree::counters::{Counters, counter_of};
 use crate::tree::interim_acl::{AWAITS_CHILDREN, AWAITS_DATA, is_interim};

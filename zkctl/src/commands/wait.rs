@@ -2,9 +2,9 @@
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::commands::watch::SLICE;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
-use crate::session::feed::Feed;
+use crate::session::event_feed::Feed;
 
 /// Waits for a znode to meet a condition, or for servers to become ready.
 #[derive(Clone, Debug, clap::Args)]

@@ -11,9 +11,9 @@ use zkclient::calls::{AddWatchMode, WatcherType};
 use crate::base::failure::{Failure, Result, exit};
 use crate::output::encoding::{put_data, short};
 use crate::output::printer::remark;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::Context;
-use crate::session::feed::{Event, Feed};
+use crate::session::event_feed::{Event, Feed};
 
 /// The maximum time to wait for an event before checking for an interrupt.
 pub const SLICE: Duration = Duration::from_millis(200);

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::ensemble::admin::{Client, Report};
 use crate::ensemble::servers::limit;
-use crate::session::conn::addresses;
+use crate::session::client_session::addresses;
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, fields};
 

@@ -18,7 +18,7 @@ use crate::ensemble::admin::Client;
 use crate::ensemble::servers::limit;
 use crate::ensemble::stores;
 use crate::output::printer::remark;
-use crate::session::conn::{SERVERS, Target, addresses};
+use crate::session::client_session::{SERVERS, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::{connect, host};
 use crate::session::secure;

@@ -1,7 +1,7 @@
 //! Locates the members of an ensemble and determines their state, for administrative commands.
 
 pub mod client_addresses;
-pub mod survey;
+pub mod member_probe;
 pub mod servers;
 pub mod admin;
 pub mod demo_server;

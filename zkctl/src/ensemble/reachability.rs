@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::ensemble::admin::Report;
-use crate::ensemble::survey::Seen;
+use crate::ensemble::member_probe::Seen;
 
 /// The unreachable peers and the causes, keyed by the ID of the reporting server.
 #[derive(Debug, Default)]

@@ -6,10 +6,10 @@ use zk_wire::ensemble::Ensemble;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg::parse_members;
-use crate::ensemble::survey::{Seen, Survey};
-use crate::session::conn::{Conn, Target, addresses};
+use crate::ensemble::member_probe::{Seen, Survey};
+use crate::session::client_session::{Conn, Target, addresses};
+use crate::session::connect_diagnosis::quorum_is_lost;
 use crate::session::context::Context;
-use crate::session::no_session::quorum_is_lost;
 
 /// The znode that contains the ensemble's configuration.
 pub const CONFIG: &str = "/zookeeper/config";

@@ -8,9 +8,9 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::ensemble::admin::{Client, Report};
 use crate::ensemble::client_addresses::{joined, plain};
+use crate::ensemble::member_probe::{Seen, ServerFault, Status, Survey};
 use crate::ensemble::stores;
-use crate::ensemble::survey::{Seen, ServerFault, Status, Survey};
-use crate::session::conn::SERVERS;
+use crate::session::client_session::SERVERS;
 use crate::session::context::Context;
 
 /// Names the target servers for use in a message. Without `-s`, no address is shown, because the

@@ -13,7 +13,7 @@ pub use zk_wire::wording::{harmless, printable};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::interrupt;
 use crate::output::style::{Tone, has_colours, padded, width};
-use crate::output::wording::for_people;
+use crate::output::table_labels::for_people;
 
 /// The number of bytes to write to a terminal between checks for an interrupt.
 const CHUNK_BYTES: usize = 16 << 10;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use crate::base::failure::{Failure, Result};
 use crate::base::interrupt;
 use crate::output::printer::Printer;
-use crate::session::conn::{Conn, Target};
+use crate::session::client_session::{Conn, Target};
 
 /// A command's global options, printer, interrupt flag and lazily opened session.
 pub struct Context<'a> {

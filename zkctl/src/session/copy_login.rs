@@ -11,7 +11,7 @@ use sha1::{Digest, Sha1};
 
 use crate::base::durable::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{Result, exit};
-use crate::session::conn::{Conn, Target};
+use crate::session::client_session::{Conn, Target};
 
 const KEY_BYTES: usize = 32;
 

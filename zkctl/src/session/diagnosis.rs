@@ -6,8 +6,8 @@
 use zk_wire::{Acl, Code};
 use zkclient::{Client, Error, calls};
 
+use crate::base::error_messages::{self, REQUEST_BYTES_MAX};
 use crate::base::failure::Failure;
-use crate::base::reasons::{self, REQUEST_BYTES_MAX};
 use crate::output::acl_text;
 use crate::session::interruptible;
 
@@ -57,24 +57,30 @@ pub fn explain(
     let reason = match (error.of_server(), error.code()) {
         // zk-agent replies to an oversized request with this code, whereas ZooKeeper closes the
         // connection.
-        (Some(Code::CONNECTION_LOSS), _) => Some(reasons::too_large(bytes)),
-        (None, Code::CONNECTION_LOSS) if bytes + path.len() + 64 > REQUEST_BYTES_MAX => {
-            Some(format!("the connection was lost; it seems that {}", reasons::too_large(bytes)))
-        }
+        (Some(Code::CONNECTION_LOSS), _) => Some(error_messages::too_large(bytes)),
+        (None, Code::CONNECTION_LOSS) if bytes + path.len() + 64 > REQUEST_BYTES_MAX => Some(
+            format!("the connection was lost; it seems that {}", error_messages::too_large(bytes)),
+        ),
         (Some(Code::NO_NODE), _) if !client.chroot().is_empty() && is_root_missing() => {
-            Some(reasons::no_chroot(servers, client.chroot()))
+            Some(error_messages::no_chroot(servers, client.chroot()))
         }
-        (Some(Code::NO_NODE), _) if verb == "set" => Some(reasons::NOTHING_TO_SET.to_owned()),
+        (Some(Code::NO_NODE), _) if verb == "set" => {
+            Some(error_messages::NOTHING_TO_SET.to_owned())
+        }
         (Some(Code::NO_AUTH), _) => {
             let uses_parent_acl = matches!(verb, "create" | "delete");
-            let acl_path = if uses_parent_acl { reasons::parent(path) } else { path };
+            let acl_path = if uses_parent_acl { error_messages::parent(path) } else { path };
             let entries = |(acl, _): (Vec<Acl>, _)| acl.iter().map(acl_text::entry).collect();
             let acl: Option<Vec<String>> =
                 interruptible::read(client, calls::get_acl(acl_path), None).ok().map(entries);
-            Some(reasons::not_permitted(acl_path, acl.map(|acl| acl.join(",")).as_deref(), users))
+            Some(error_messages::not_permitted(
+                acl_path,
+                acl.map(|acl| acl.join(",")).as_deref(),
+                users,
+            ))
         }
-        (Some(Code::INVALID_ACL), _) => reasons::of_acl(acl),
-        (Some(code), _) => ttl_ms.and_then(|ms| reasons::of_ttl(ms, code)),
+        (Some(Code::INVALID_ACL), _) => error_messages::of_acl(acl),
+        (Some(code), _) => ttl_ms.and_then(|ms| error_messages::of_ttl(ms, code)),
         _ => None,
     };
 

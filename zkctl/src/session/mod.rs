@@ -3,9 +3,9 @@
 pub mod interruptible;
 pub mod secure;
 pub mod four_letter;
-pub mod no_session;
+pub mod connect_diagnosis;
 pub mod diagnosis;
-pub mod feed;
-pub mod conn;
+pub mod event_feed;
+pub mod client_session;
 mod copy_login;
 pub mod context;

@@ -10,7 +10,7 @@ use crate::base::failure::{Failure, Result};
 use crate::output::acl_text;
 use crate::output::encoding::short;
 use crate::output::progress::Progress;
-use crate::session::conn::{Conn, Target};
+use crate::session::client_session::{Conn, Target};
 use crate::session::context::Context;
 use crate::tree::counters::Counters;
 use crate::tree::subtree::{Node, at, check_acl, list, read, relative};

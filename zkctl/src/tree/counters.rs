@@ -14,10 +14,10 @@ use zk_wire::{Acl, Code, Stat};
 use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
+use crate::base::error_messages::parent;
 use crate::base::failure::Result;
-use crate::base::reasons::parent;
 use crate::output::printer::remark;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::child;
 
 /// The number of stat requests to pipeline.

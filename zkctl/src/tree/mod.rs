@@ -2,11 +2,11 @@
 
 pub mod walk;
 pub mod znode;
-pub mod mode;
+pub mod create_mode;
 pub mod listing;
 pub mod counters;
 pub mod subtree;
 pub mod interim_acl;
 pub mod writer;
 pub mod copy;
-pub mod holding;
+pub mod locked_command;

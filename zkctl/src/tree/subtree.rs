@@ -7,15 +7,15 @@ use serde_json::{Map, Value, json};
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 
+use crate::base::error_messages::is_servers_own;
 use crate::base::failure::{Failure, Result};
-use crate::base::lines;
-use crate::base::reasons::is_servers_own;
+use crate::base::input_lines;
 use crate::output::acl_text;
 use crate::output::encoding::{put_data, take_data};
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::session::context::child;
 use crate::tree::counters::counter_of;
-use crate::tree::mode::mode_in;
+use crate::tree::create_mode::mode_in;
 use crate::tree::walk;
 
 /// The number of znodes whose data and ACL requests are pipelined.
@@ -181,8 +181,8 @@ pub fn from_json(line: &str) -> Result<(String, Node)> {
 
     // `stat` is accepted but ignored, so that the output of `get -o json` can be imported.
     let fields = ["path", "data", "data64", "acl", "mode", "ttl", "version", "counter", "stat"];
-    let object = lines::object(line, &fields)?;
-    let path = lines::text(&object, "path")?;
+    let object = input_lines::object(line, &fields)?;
+    let path = input_lines::text(&object, "path")?;
     let path = path.ok_or_else(|| Failure::usage("the field path is missing"))?;
     zk_wire::path::check(path).map_err(|error| Failure::path(path, error))?;
     let mode = mode_in(&object)?;
@@ -192,7 +192,7 @@ pub fn from_json(line: &str) -> Result<(String, Node)> {
     };
 
     let integer_field = |name: &str, min: i32| -> Result<i32> {
-        let number = lines::integer(&object, name)?.unwrap_or(0);
+        let number = input_lines::integer(&object, name)?.unwrap_or(0);
         i32::try_from(number).ok().filter(|number| *number >= min).ok_or_else(|| {
             Failure::usage(format!(
                 "the field {name} is {number}; it must be between {min} and {}",

@@ -9,7 +9,7 @@ use zk_wire::{Code, Stat};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::output::progress::Progress;
-use crate::session::conn::{Conn, Pending};
+use crate::session::client_session::{Conn, Pending};
 use crate::session::context::child;
 
 /// The number of deletes per multi. Even with 4 KB paths, the request stays below 1 MB.

@@ -14,7 +14,7 @@ use zkclient::multi::{Outcome, Write};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::output::printer::remark;
-use crate::session::conn::Conn;
+use crate::session::client_session::Conn;
 use crate::tree::counters::{self, Counters};
 use crate::tree::interim_acl::{
     self, AWAITS_CHILDREN, AWAITS_DATA, is_interim, lets_all, reveals_more,
@@ -135,7 +135,7 @@ impl<'a> Writer<'a> {
     /// Queues a znode to be written at the absolute `path`.
     pub fn put(&mut self, path: String, mut node: Node) -> Result<()> {
         if let Some(last) = self.batch.last_mut() {
-            let is_parent = last.path == crate::base::reasons::parent(&path);
+            let is_parent = last.path == crate::base::error_messages::parent(&path);
             last.blocks_children = is_parent && !lets_all(&last.node.acl, perms::CREATE);
         }
         let acl_bytes: usize = node.acl.iter().map(|entry| entry.id.id().len() + 24).sum();

@@ -88,7 +88,7 @@ pub fn print_stat(ctx: &mut Context<'_>, stat: &zk_wire::Stat) -> Result<()> {
 }
 
 /// Creates the missing ancestors of a path.
-pub fn create_parents(conn: &crate::session::conn::Conn, path: &str) -> Result<()> {
+pub fn create_parents(conn: &crate::session::client_session::Conn, path: &str) -> Result<()> {
     for (end, _) in path.match_indices('/').skip(1) {
         match conn.create(&path[..end], Some(b""), &Acl::open(), Mode::Persistent) {
             Ok(_) => {}

@@ -6,7 +6,7 @@ use zk_wire::request::ReconfigRequest;
 use zkclient::calls::Mode;
 
 use super::options::Options;
-use super::{Done, Stop, Zkcli, path, said, stop, text};
+use super::{Done, Stop, Zkcli, java_format, path, said, stop};
 use crate::base::failure::Failure;
 use crate::commands::quota::{LIMITS, Quota, ROOT, SUMS, quota_path};
 use crate::session::context::child;
@@ -66,7 +66,7 @@ impl Zkcli<'_> {
     pub(super) fn add_auth(&mut self, options: &Options) -> Done {
         let credential = options.words.get(2).map_or(&b""[..], |text| text.as_bytes());
         if self.conn().auth(&options.words[1], credential).is_err() {
-            let event = text::watched("AuthFailed", "None", None, -1);
+            let event = java_format::watched("AuthFailed", "None", None, -1);
             return self.tell(&event).or_else(|failure| stop(failure.what));
         }
         Ok(())
@@ -270,7 +270,7 @@ impl Zkcli<'_> {
             writeln!(self.out, "{config}")?;
         }
         if options.has("s") {
-            write!(self.out, "{}", text::stat(&stat))?;
+            write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }
@@ -317,7 +317,7 @@ impl Zkcli<'_> {
         let (data, stat) = self.conn().reconfig(&request).map_err(|failure| said("", &failure))?;
         writeln!(self.out, "Committed new configuration:\n{}", String::from_utf8_lossy(&data))?;
         if has("s") {
-            write!(self.out, "{}", text::stat(&stat))?;
+            write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }

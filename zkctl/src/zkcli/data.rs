@@ -6,7 +6,7 @@ use zk_wire::{Acl, Code, perms};
 use zkclient::calls::{AddWatchMode, Mode, WatcherType};
 
 use super::options::Options;
-use super::{Done, Stop, Zkcli, path, said, stop, text};
+use super::{Done, Stop, Zkcli, java_format, path, said, stop};
 use crate::output::acl_text;
 use crate::output::encoding::{from_base64, to_base64};
 use crate::output::printer::printable;
@@ -100,8 +100,8 @@ impl Zkcli<'_> {
         let data = options.words.get(2).map(|text| text.as_bytes());
         let acl = options.words.get(3).map_or_else(Acl::open, |text| parse_acl(text));
         if acl.is_empty() {
-            eprintln!("{}", text::exception(Code::INVALID_ACL, ""));
-            return stop(text::wrapped(Code::INVALID_ACL, "null"));
+            eprintln!("{}", java_format::exception(Code::INVALID_ACL, ""));
+            return stop(java_format::wrapped(Code::INVALID_ACL, "null"));
         }
 
         match self.conn().create(znode, data, &acl, mode) {
@@ -117,7 +117,7 @@ impl Zkcli<'_> {
                         eprintln!("Unable to create ephemeral node on a local session");
                     }
                     Some(Code::INVALID_ACL) => {
-                        eprintln!("{}", text::exception(Code::INVALID_ACL, znode));
+                        eprintln!("{}", java_format::exception(Code::INVALID_ACL, znode));
                     }
                     _ => {}
                 }
@@ -163,7 +163,7 @@ impl Zkcli<'_> {
         let stat = self.conn().set(znode, Some(&data), version);
         let stat = stat.map_err(|failure| said(znode, &failure))?;
         if options.has("s") {
-            write!(self.out, "{}", text::stat(&stat))?;
+            write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }
@@ -178,7 +178,7 @@ impl Zkcli<'_> {
 
         let data = data.unwrap_or_else(|| b"null".to_vec());
         let formatted = if options.has("x") {
-            text::hex_dump(&data)
+            java_format::hex_dump(&data)
         } else if options.has("b") {
             to_base64(&data)
         } else {
@@ -186,7 +186,7 @@ impl Zkcli<'_> {
         };
         writeln!(self.out, "{formatted}")?;
         if options.has("s") {
-            write!(self.out, "{}", text::stat(&stat))?;
+            write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }
@@ -204,7 +204,7 @@ impl Zkcli<'_> {
         }
         writeln!(self.out, "[{}]", names.join(", "))?;
         if options.has("s") {
-            write!(self.out, "{}", text::stat(&stat))?;
+            write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }
@@ -251,8 +251,8 @@ impl Zkcli<'_> {
             watched_paths.insert(znode.to_owned());
         }
         match reply {
-            Some(stat) => Ok(write!(self.out, "{}", text::stat(&stat))?),
-            None => stop(text::wrapped(Code::NO_NODE, znode)),
+            Some(stat) => Ok(write!(self.out, "{}", java_format::stat(&stat))?),
+            None => stop(java_format::wrapped(Code::NO_NODE, znode)),
         }
     }
 
@@ -261,10 +261,10 @@ impl Zkcli<'_> {
         let reply = self.conn().get_acl(znode);
         let (list, stat) = reply.map_err(|failure| said(znode, &failure))?;
         for acl in &list {
-            write!(self.out, "{}", text::acl(acl))?;
+            write!(self.out, "{}", java_format::acl(acl))?;
         }
         if options.has("s") {
-            write!(self.out, "{}", text::stat(&stat))?;
+            write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }
@@ -276,22 +276,22 @@ impl Zkcli<'_> {
         if options.has("R") {
             return self.visit(znode, false, &mut |cli, path| {
                 if acl.is_empty() {
-                    write!(cli.out, "{}", text::exception(Code::INVALID_ACL, ""))?;
+                    write!(cli.out, "{}", java_format::exception(Code::INVALID_ACL, ""))?;
                 } else if let Err(failure) = cli.conn().set_acl(path, &acl, version) {
                     let code = failure.code.unwrap_or(Code::CONNECTION_LOSS);
-                    write!(cli.out, "{}", text::exception(code, path))?;
+                    write!(cli.out, "{}", java_format::exception(code, path))?;
                 }
                 Ok(())
             });
         }
 
         if acl.is_empty() {
-            return stop(text::wrapped(Code::INVALID_ACL, "null"));
+            return stop(java_format::wrapped(Code::INVALID_ACL, "null"));
         }
         let stat = self.conn().set_acl(znode, &acl, version);
         let stat = stat.map_err(|failure| said(znode, &failure))?;
         if options.has("s") {
-            write!(self.out, "{}", text::stat(&stat))?;
+            write!(self.out, "{}", java_format::stat(&stat))?;
         }
         Ok(())
     }
@@ -351,7 +351,7 @@ impl Zkcli<'_> {
             || (is_selected(WatcherType::PersistentRecursive)
                 && watches.recursive.contains(&znode));
         if !data && !children && !persistent {
-            return stop(text::exception(Code::NO_WATCHER, &znode));
+            return stop(java_format::exception(Code::NO_WATCHER, &znode));
         }
 
         match self.conn().remove_watches(&znode, kind) {
@@ -364,7 +364,7 @@ impl Zkcli<'_> {
             (persistent, "PersistentWatchRemoved"),
         ] {
             if removed {
-                let event = text::watched("SyncConnected", name, Some(&znode), -1);
+                let event = java_format::watched("SyncConnected", name, Some(&znode), -1);
                 self.tell(&event).or_else(|failure| stop(failure.what))?;
             }
         }

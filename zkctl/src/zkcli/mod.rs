@@ -8,10 +8,10 @@
 //! stack trace, and closes the session at the end of the input.
 
 mod options;
-mod text;
+mod java_format;
 mod admin;
 mod data;
-mod java;
+mod java_properties;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
@@ -25,9 +25,9 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::interrupt::{self, Second};
 use crate::cli::prompt::{Prompt, is_interactive};
 use crate::output::printer::Harmless;
-use crate::session::conn::{Conn, Target};
-use crate::session::feed::Event;
-pub use java::security;
+use crate::session::client_session::{Conn, Target};
+use crate::session::event_feed::Event;
+pub use java_properties::security;
 use options::{Options, Spec};
 
 /// How long to wait for events after the reply to a command.
@@ -233,7 +233,7 @@ impl Zkcli<'_> {
     fn connect(&mut self) -> Result<()> {
         self.watches = Watches::default();
         self.conn = Some(Conn::open(&self.target)?);
-        self.tell(&text::watched("SyncConnected", "None", None, -1))
+        self.tell(&java_format::watched("SyncConnected", "None", None, -1))
     }
 
     /// Prints an event in the format of zkCli's watcher.
@@ -248,7 +248,7 @@ impl Zkcli<'_> {
         if let Some(conn) = self.conn.take() {
             // If closing fails, the session expires on its own.
             let _ = conn.close();
-            self.tell(&text::watched("Closed", "None", None, -1))?;
+            self.tell(&java_format::watched("Closed", "None", None, -1))?;
         }
         Ok(())
     }
@@ -259,8 +259,8 @@ impl Zkcli<'_> {
             let Some(conn) = &self.conn else { return Ok(()) };
             let Ok(Some(event)) = conn.next_event(EVENT_WAIT) else { return Ok(()) };
             self.watches.remove_triggered(&event);
-            let kind = text::event_type(event.kind);
-            self.tell(&text::watched("SyncConnected", kind, Some(&event.path), event.zxid))?;
+            let kind = java_format::event_type(event.kind);
+            self.tell(&java_format::watched("SyncConnected", kind, Some(&event.path), event.zxid))?;
         }
     }
 
@@ -480,12 +480,12 @@ fn said(path: &str, failure: &Failure) -> Stop {
         exit::TIMEOUT => Code::OPERATION_TIMEOUT,
         _ => Code::CONNECTION_LOSS,
     });
-    Stop { said: text::wrapped(code, path), code: 1 }
+    Stop { said: java_format::wrapped(code, path), code: 1 }
 }
 
 /// Validates a path, using the Java client's error messages.
 fn path(path: &str) -> std::result::Result<&str, Stop> {
-    match text::path_error(path) {
+    match java_format::path_error(path) {
         None => Ok(path),
         Some(message) => stop(message),
     }

@@ -7,7 +7,7 @@
 //! A standalone server uses the same `clients` and `pipeline`, and commits each transaction as soon
 //! as it is durable.
 
-mod cx;
+mod context;
 mod rate_limit;
 mod pipeline;
 mod clients;
@@ -15,7 +15,7 @@ mod ensemble;
 mod status;
 mod export;
 mod restart;
-mod warm;
+mod prefetch;
 #[cfg(test)]
 mod tests;
 
@@ -25,13 +25,13 @@ use crate::config::Config;
 use crate::effect::Effects;
 use crate::event::Event;
 use crate::load::Recovered;
-use crate::measures::Measures;
+use crate::metrics::Measures;
 use crate::time::Now;
 
 use clients::forwarded::Forwarded;
 use clients::{Clients, Contact, ServerContext, Upstream};
 pub use clients::{ConnStatus, ServerStats, is_write};
-use cx::Cx;
+use context::Cx;
 use ensemble::Ensemble;
 pub use ensemble::{
     LeadingStatus, LearnerStatus, Overview, PeerPorts, ServerRole, Trouble, ZabPhase,

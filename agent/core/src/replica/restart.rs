@@ -14,7 +14,7 @@ use zk_wire::{Writer, Zxid};
 
 use super::Replica;
 use super::clients::Contact;
-use super::cx::Cx;
+use super::context::Cx;
 use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Effects, Level};
 use crate::ids::ConnId;

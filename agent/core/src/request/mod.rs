@@ -2,7 +2,7 @@
 
 pub mod outstanding;
 pub mod prepare;
-pub mod composed;
+pub mod generated_multi;
 pub mod listing;
 pub mod read;
 pub mod estimate;

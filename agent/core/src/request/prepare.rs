@@ -14,8 +14,8 @@ use zk_wire::{Acl, Code, DecodeError, Id, Op, StatPersisted, Writer, Zxid, path,
 use super::outstanding::{Outstanding, View};
 use crate::bugs::{self, Bug};
 use crate::config::Config;
-use crate::measures::by_namespace;
 use crate::members::Members;
+use crate::metrics::by_namespace;
 use crate::session::auth::{Permits, fix_up};
 use crate::tree::acl_table::OPEN;
 use crate::tree::digest::{crc_of, digested, node_digest};

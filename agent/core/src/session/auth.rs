@@ -8,7 +8,7 @@ use super::x500;
 use crate::config::Config;
 use crate::ip;
 use crate::tree::acl_table::{AclTable, FEW, OPEN};
-use crate::tree::grants::Grants;
+use crate::tree::permission_index::Grants;
 
 /// The result of an auth packet.
 #[derive(Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use zk_wire::Acl;
 use zk_wire::jute::Reader;
 
-use super::grants::Grants;
+use super::permission_index::Grants;
 
 /// ACLs with at most this many entries are searched linearly instead of being indexed.
 pub const FEW: usize = 8;

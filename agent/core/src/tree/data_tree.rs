@@ -9,7 +9,7 @@ use zk_wire::Zxid;
 
 use super::acl_table::AclTable;
 use super::arena::Arena;
-use super::compact::CompactSet;
+use super::compact_set::CompactSet;
 use super::cursor::Cursor;
 use super::index::PathIndex;
 use super::quota_table::Quotas;

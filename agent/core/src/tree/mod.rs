@@ -4,8 +4,8 @@
 
 pub mod arena;
 pub mod index;
-pub mod compact;
-pub mod grants;
+pub mod compact_set;
+pub mod permission_index;
 pub mod acl_table;
 pub mod znode;
 pub mod slab;
@@ -16,17 +16,17 @@ pub mod data_tree;
 pub mod siblings;
 pub mod kinds;
 pub mod weight;
-pub mod visit;
-pub mod sending;
+pub mod traversal;
+pub mod transfer;
 pub mod snapshot;
 pub mod update;
 pub mod quota;
 pub mod apply;
-pub mod stock;
+pub mod preallocation;
 pub mod assembly;
 pub mod watch_table;
 
 pub use data_tree::DataTree;
-pub use visit::Warmer;
+pub use traversal::Warmer;
 pub use watch_table::WatchTable;
 pub use znode::Kind;

@@ -6,7 +6,7 @@
 //!
 //! Watches end when their connection closes. They are neither persisted nor replicated.
 
-use super::compact::CompactSet;
+use super::compact_set::CompactSet;
 use super::index::PathIndex;
 use crate::hash::{Prefixes, hash};
 use crate::ids::ConnId;

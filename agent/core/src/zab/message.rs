@@ -10,8 +10,8 @@
 use zk_wire::jute::{DecodeError, Reader, Result};
 use zk_wire::{Writer, Zxid};
 
+use crate::leader_command::{Answer, Order};
 use crate::members::Sid;
-use crate::order::{Answer, Order};
 use crate::provenance::{Branch, Claim, Lineage, Position, ServerProcess, Verdict};
 
 const VERDICTS: [Verdict; 4] =

@@ -9,7 +9,7 @@ pub mod extension;
 pub mod message;
 pub mod notification;
 pub mod links;
-pub mod stream;
+pub mod snapshot_stream;
 
 pub use crate::members::{Electorate, Known, Members, Sid};
 pub use election::Election;

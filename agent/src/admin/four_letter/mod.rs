@@ -7,7 +7,7 @@ pub mod mntr;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use zk_core::measures::Sizes;
+use zk_core::metrics::Sizes;
 use zk_core::start::clients_znodes;
 use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};

@@ -5,10 +5,10 @@
 //! connection is closed.
 
 pub mod request;
-pub mod link;
+pub mod connection;
 pub mod body;
 pub mod response;
 
-pub use link::Link;
+pub use connection::Link;
 pub use request::Request;
 pub use response::Response;

@@ -11,7 +11,7 @@ use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
 use zk_core::replica::{ServerRole, ZabPhase};
-use zk_core::tree::sending::END_BYTES;
+use zk_core::tree::transfer::END_BYTES;
 use zk_wire::Zxid;
 
 use super::access::{Caller, Refusal};

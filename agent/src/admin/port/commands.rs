@@ -4,7 +4,7 @@
 
 use std::fmt::Write;
 
-use zk_core::measures::Sizes;
+use zk_core::metrics::Sizes;
 use zk_core::replica::ServerRole;
 
 use super::access::{Caller, Refusal};

@@ -14,7 +14,7 @@ mod backup;
 mod ensemble;
 mod commands;
 mod members;
-mod orders;
+mod membership;
 mod status;
 mod tree;
 mod history;

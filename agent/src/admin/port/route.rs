@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::access::{Caller, Refusal, ZOOKEEPER_REASONS, is_from_another_site, names_this_host};
 use super::origin::Origin;
 use super::shared::{Outcome, Shared};
-use super::{commands, history, members, orders, sessions, status, tree, writes};
+use super::{commands, history, members, membership, sessions, status, tree, writes};
 use crate::admin::health;
 use crate::admin::http::body::Body;
 use crate::admin::http::{Link, Request, Response};
@@ -14,7 +14,7 @@ use crate::admin::queries::lock;
 use crate::json::{Json, object};
 use crate::metrics::exposition::Exposition;
 use crate::metrics::table::Metric;
-use crate::metrics::{apache, own};
+use crate::metrics::{apache, native};
 use crate::service::logging;
 use crate::sys::clock;
 
@@ -223,8 +223,8 @@ fn metrics(shared: &Shared, request: &Request) -> Outcome {
     apache::write(&mut out, &metrics, &window, settings.naming, settings.jvm_names);
     drop(window);
 
-    own::write(&mut out, &metrics);
-    own::write_disk(
+    native::write(&mut out, &metrics);
+    native::write_disk(
         &mut out,
         &shared.data_dir,
         &shared.log_dir,
@@ -238,7 +238,7 @@ fn metrics(shared: &Shared, request: &Request) -> Outcome {
         out.begin(Metric::zk_agent_last_backup_timestamp_seconds)
             .sample(&[], (time_ms / 1000) as f64);
     }
-    own::write_process(&mut out, &metrics, settings.jvm_names.then_some(settings.naming));
+    native::write_process(&mut out, &metrics, settings.jvm_names.then_some(settings.naming));
     shared
         .secured
         .write_metrics(&mut out, metrics.overview.as_ref().map(|overview| &overview.members));
@@ -306,9 +306,9 @@ fn api(
     match name {
         "status" => status::status(shared),
         "members" => members::members(shared),
-        "ensemble" => orders::show(shared),
-        "ensemble/members" => orders::change_members(shared, caller, request, body),
-        "ensemble/leader" => orders::move_leader(shared, caller, request),
+        "ensemble" => membership::show(shared),
+        "ensemble/members" => membership::change_members(shared, caller, request, body),
+        "ensemble/leader" => membership::move_leader(shared, caller, request),
         "slow" => status::slow(shared, caller),
         "top" => status::top(shared, caller),
         "settings" => {

@@ -14,7 +14,7 @@ use crate::admin::http::{Request, Response};
 use crate::admin::queries::lock;
 use crate::admin::view::View;
 use crate::json::{Json, object};
-use crate::metrics::meters::hot::{Hit, hottest};
+use crate::metrics::meters::hot_keys::{Hit, hottest};
 use crate::metrics::readings::{Value, mode};
 use crate::service::{logging, memory};
 use crate::sys::process;

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use super::secure::{self, is_on, value};
 use super::variables::is_service_link;
-use super::{Setting, Variables, list, refused, servers};
+use super::{Setting, Variables, membership_file, refused, servers};
 use crate::settings::keys::{self, Decides, key_in};
-use crate::settings::misspelt::names_a_server;
+use crate::settings::unknown_keys::names_a_server;
 
 const CONFLUENT_PREFIX: &str = "ZOOKEEPER_";
 const BITNAMI_PREFIX: &str = "ZOO_CFG_";
@@ -267,7 +267,7 @@ impl Asked {
     fn take_members(&mut self) -> Result<(), String> {
         const ALIAS: &str = "ZOOKEEPER_SERVERS";
         let is_member_list = |text: &str| {
-            list::file(text).is_some()
+            membership_file::file(text).is_some()
                 || servers::lines(text).is_ok()
                 || text.split([' ', ',', ';']).any(names_a_server)
         };

@@ -12,17 +12,17 @@
 mod variables;
 mod servers;
 mod secure;
-mod list;
+mod membership_file;
 mod images;
 mod ownership;
 mod volumes;
 mod directories;
 mod applied;
-mod unknown;
-mod lost;
+mod unknown_variables;
+mod ignored_variables;
 mod java_env;
 mod health;
-mod passwords;
+mod reexec;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,8 +44,8 @@ use crate::settings::values::{Origin, Refusal};
 use applied::AppliedSettings;
 pub use health::execute_health_check;
 use images::Asked;
-pub use list::{follow_list, restarts};
-pub use passwords::{adjust_environment, execute_again};
+pub use membership_file::{follow_list, restarts};
+pub use reexec::{adjust_environment, execute_again};
 pub use voters::await_list;
 
 /// Environment variable values, keyed by name.
@@ -236,9 +236,11 @@ pub fn prepare(variables: &Variables, host: &Host) -> Result<Prepared, String> {
         return Ok(prepared);
     };
     if is_mounted {
-        lost::check_mounted(&applied, variables)?;
+        ignored_variables::check_mounted(&applied, variables)?;
     } else {
-        prepared.remarks.extend(lost::check_unused_file(Path::new(BITNAMI_CONF_DIR), &applied)?);
+        prepared
+            .remarks
+            .extend(ignored_variables::check_unused_file(Path::new(BITNAMI_CONF_DIR), &applied)?);
     }
     for scripts in BTreeSet::from([directory, Path::new(BITNAMI_CONF_DIR)]) {
         prepared.remarks.extend(java_env::check(scripts, &applied)?);
@@ -293,8 +295,8 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
     let given_id = variables::id(get("ZOO_MY_ID"), get("ZOO_SERVER_ID"))?;
     let conf = data.join("conf");
     let config = data.join(GENERATED_FILE);
-    let servers = match list::file(&list) {
-        Some(file) => list::at_start(file, &config, given_id, host)?,
+    let servers = match membership_file::file(&list) {
+        Some(file) => membership_file::at_start(file, &config, given_id, host)?,
         None => server_lines(&list)?,
     };
 
@@ -310,7 +312,7 @@ fn generate(given: &Variables, host: &Host, rejected: &[Setting]) -> Result<Prep
     let previous = read(&config);
     let lines = lines(&requested, &servers, [&data, &log], id, previous.as_deref());
     let text = lines.text();
-    lost::check_written(&text, &mut requested)?;
+    ignored_variables::check_written(&text, &mut requested)?;
 
     // Loading the settings needs these files. They are removed again if the settings are refused.
     secure.write(&conf)?;
@@ -490,8 +492,8 @@ fn lines(
     let in_extra =
         |key: &str| extra.iter().rev().find_map(|entry| entry.strip_prefix(key)?.strip_prefix('='));
     let value_of = |key: &str| in_extra(key).or(requested.value_of(key));
-    let stays_member =
-        get("ZOO_SERVERS").and_then(list::file).is_some() && previous.is_some_and(list::is_member);
+    let stays_member = get("ZOO_SERVERS").and_then(membership_file::file).is_some()
+        && previous.is_some_and(membership_file::is_member);
     for (key, value) in requested.defaults().filter(|(key, _)| value_of(key).is_none()) {
         let value = if stays_member && key == "standaloneEnabled" { "false" } else { value };
         lines.set(key, value, "ZOO_SERVERS");

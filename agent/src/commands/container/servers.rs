@@ -12,7 +12,7 @@
 use std::fmt;
 
 use crate::settings::hosts::odd_character;
-use crate::settings::misspelt::names_a_server;
+use crate::settings::unknown_keys::names_a_server;
 
 /// The default quorum and election ports.
 const DEFAULT_PORTS: &str = "2888:3888";

@@ -516,7 +516,7 @@ fn an_unused_file_stops_the_start_only_for_members_or_a_protection() {
     let applied = AppliedSettings::of(b"dataDir=/d\n", &Variables::new()).unwrap();
     let check = |text: &str| {
         fs::write(volume.0.path().join("zoo.cfg"), text).unwrap();
-        lost::check_unused_file(volume.0.path(), &applied)
+        ignored_variables::check_unused_file(volume.0.path(), &applied)
     };
     assert!(check("tickTime=500\n").unwrap().unwrap().contains("has no effect"));
     assert!(check("sessionRequireClientSASLAuth=true\n").unwrap_err().contains("ZOO_CONF_DIR="));

@@ -9,9 +9,9 @@ use zk_core::txn::Txn;
 use zk_wire::Zxid;
 use zk_wire::path::is_inside;
 
-use super::describe::{Data, json_line, text_line};
+use super::txn_format::{Data, json_line, text_line};
+use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::log::{LogReader, Next};
-use crate::disk::apache::names::ApacheFiles;
 use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};

@@ -9,11 +9,11 @@ use zk_wire::Zxid;
 use zk_wire::tool_output::{EXPORTED_ZXID, VERIFIED_GOOD};
 
 use super::cut::cut;
-use super::describe::Data;
 use super::dump::{DumpOptions, Filter, dump};
-use super::lines::write_subtree;
+use super::json_lines::write_subtree;
 use super::state::{Exported, Show, Source, Ttls, export, load_snapshot, show};
-use super::stored;
+use super::stored_state;
+use super::txn_format::Data;
 use super::verify::{Verdict, verify};
 use crate::disk::directory::folders::Folders;
 use crate::disk::error::DiskError;
@@ -183,7 +183,7 @@ pub fn run(
             }
         },
         Tool::Snapshot if arguments.export => {
-            let input = stored::newest_backup(&input?);
+            let input = stored_state::newest_backup(&input?);
             let tree = load_snapshot(&input, &config)?.tree;
             if Folders::named(&input, None).identity_path().exists() {
                 let remedy = "zk-agent history PATH --before 0s --export prints the newest state";
@@ -213,7 +213,9 @@ pub fn run(
         Tool::Verify if arguments.path.as_deref().is_some_and(is_file) => {
             verify_file(&input?, &config, out)
         }
-        Tool::Verify => run_verify(&stored::newest_backup(&input?), &arguments, out, print_notice),
+        Tool::Verify => {
+            run_verify(&stored_state::newest_backup(&input?), &arguments, out, print_notice)
+        }
         Tool::Export => run_export(arguments, default_dir, &config, out, print_notice),
     }
 }
@@ -284,7 +286,7 @@ fn format_finding(verdict: Verdict, text: &str, summary: Option<&str>) -> String
 }
 
 fn verify_file(path: &Path, config: &Config, out: &mut dyn Write) -> Result<(), Failure> {
-    match stored::of_file(path, config) {
+    match stored_state::of_file(path, config) {
         Ok(state) => {
             let tree = &state.tree;
             let text =

@@ -10,11 +10,11 @@ use tempfile::TempDir;
 use zk_core::tree::Kind;
 use zk_wire::{StatPersisted, Writer, Zxid};
 
-use super::copy::{Wanted, backup};
+use super::backup_writer::{Wanted, backup};
 use super::cut::cut;
 use super::dump::{DumpOptions, dump};
 use super::verify::{Verdict, verify};
-use crate::commands::line::{Command, parse};
+use crate::commands::args::{Command, parse};
 use crate::disk::apache::export::ApacheSnapshotWriter;
 use crate::disk::directory::folders::Folders;
 use crate::disk::directory::layout::{list_segments, segment_path};

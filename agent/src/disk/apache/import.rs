@@ -17,8 +17,8 @@ use super::super::directory::identity::check_epoch;
 use super::super::error::{Context, DiskError, Result};
 use super::super::replay::Replay;
 use super::super::source::{MappedFile, Source};
+use super::file_names::ApacheFiles;
 use super::log::{HEADER_BYTES, LogReader, LogRecord, Next};
-use super::names::ApacheFiles;
 use super::snapshot::{looks_complete, read_snapshot};
 
 /// The maximum number of snapshots to try, which is the same as in ZooKeeper.

@@ -3,7 +3,7 @@
 //! The formats are those of ZooKeeper 3.4 to 3.9 (`FileTxnLog` and `FileSnap`, in big-endian jute).
 //! Existing files are never modified, and exports go to a separate directory.
 
-pub mod names;
+pub mod file_names;
 pub mod log;
 pub mod stream;
 pub mod snapshot;

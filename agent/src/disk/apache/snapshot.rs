@@ -20,7 +20,7 @@ use zk_wire::jute::text;
 use zk_wire::{Reader, StatPersisted, Zxid};
 
 use super::super::replay::Replay;
-use super::names::Packing;
+use super::file_names::Packing;
 use super::stream::{Stream, invalid, open};
 
 /// The final bytes of every complete, uncompressed snapshot.

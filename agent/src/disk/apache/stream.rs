@@ -9,7 +9,7 @@ use std::path::Path;
 
 use simd_adler32::Adler32;
 
-use super::names::Packing;
+use super::file_names::Packing;
 
 /// The number of bytes to read at a time.
 const CHUNK_BYTES: usize = 1 << 20;

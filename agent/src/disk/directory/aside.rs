@@ -43,7 +43,7 @@ pub(crate) fn exchange(
     wall_ms: i64,
     prepare: impl FnOnce(&Path) -> Result<()>,
 ) -> Result<Option<PathBuf>> {
-    super::whole::check_no_move(folders)?;
+    super::completeness::check_no_move(folders)?;
     let prepared = folders.data.join(PREPARED);
     if exists(&prepared)? {
         fs::remove_dir_all(&prepared).context("remove", &prepared)?;

@@ -24,11 +24,11 @@ use std::time::Duration;
 use zk_wire::Zxid;
 
 use super::aside;
+use super::completeness::{check_folders, has_new_log_disk};
 use super::extent::{Extent, WAS_CUT};
 use super::folders::{Folders, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, number_in};
 use super::identity::Identity;
 use super::provenance::PROVENANCE;
-use super::whole::{check_folders, has_new_log_disk};
 use crate::disk::error::{Context, DiskError, Result};
 pub use crate::disk::files::temporary_path;
 use crate::disk::files::{TEMPORARY_PREFIX, exists, remove};

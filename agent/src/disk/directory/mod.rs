@@ -4,7 +4,7 @@ pub mod folders;
 pub mod identity;
 pub mod provenance;
 pub mod extent;
-pub mod whole;
+pub mod completeness;
 pub mod aside;
 pub mod layout;
 pub mod past;

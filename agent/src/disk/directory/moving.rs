@@ -16,11 +16,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::aside;
+use super::completeness::{MOVING, check_folders};
 use super::extent::{EXTENT, Extent, GENERATION, WAS_CUT};
 use super::folders::{EPOCHS, Folders, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same, lock};
 use super::identity::{Identity, replace};
 use super::layout::{SPARE_PREFIX, list_segments, list_snapshots, remove_temporaries};
-use super::whole::{MOVING, check_folders};
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::files::{
     TEMPORARY_PREFIX, copy, exists, make_dir, move_all, names, own_like, remove,

@@ -18,7 +18,7 @@ use zk_wire::Zxid;
 use super::cursor::SegmentFile;
 use super::log_file::LogFile;
 use super::segment::{Header, RECORDS_START, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentInfo};
-use super::zeros::{Pace, fill};
+use super::zero_fill::{Pace, fill};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::disk::error::Context;
 use crate::disk::files::remove;

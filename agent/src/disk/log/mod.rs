@@ -8,7 +8,7 @@ pub mod cursor;
 pub mod segment_set;
 pub mod scan;
 pub mod reader;
-pub mod zeros;
+pub mod zero_fill;
 pub mod allocator;
 pub mod busy;
 mod writer_thread;

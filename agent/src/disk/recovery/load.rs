@@ -2,7 +2,7 @@
 
 use zk_core::{Config, Loader, Recovered};
 
-use super::loading::Loading;
+use super::loader_adapter::Loading;
 use super::recover::recover;
 use crate::disk::directory::identity::load_epochs;
 use crate::disk::directory::layout::DataDir;

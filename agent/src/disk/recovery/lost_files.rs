@@ -10,7 +10,7 @@ use crate::disk::directory::extent::{EXTENT, Extent, generation_of};
 use crate::disk::directory::folders::Folders;
 use crate::disk::directory::identity::Identity;
 use crate::disk::directory::layout::list_snapshots;
-use crate::disk::directory::{provenance, whole};
+use crate::disk::directory::{completeness, provenance};
 use crate::disk::error::Result;
 use crate::disk::files::exists;
 use crate::disk::log::segment_set::SegmentSet;
@@ -52,7 +52,7 @@ pub(super) fn implied_identity(folders: &Folders) -> Result<Option<Identity>> {
 /// does not vote until it has caught up. A standalone server without `extent` cannot tell whether
 /// its log is complete, so the operator must decide how to proceed.
 pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
-    whole::check_no_move(folders)?;
+    completeness::check_no_move(folders)?;
     let identity_path = folders.identity_path();
     let lacks_identity = !exists(&identity_path)?;
     let generation = generation_of(&folders.logs)?;
@@ -73,7 +73,8 @@ pub fn replace(folders: &Folders, config: &Config) -> Result<()> {
     }
 
     let logged = segments.iter().rev().find_map(|segment| Some(segment.first?.zxid));
-    let newest = snapshot.max(logged).unwrap_or(Zxid::ZERO).max(whole::stored_zxid(folders)?);
+    let newest =
+        snapshot.max(logged).unwrap_or(Zxid::ZERO).max(completeness::stored_zxid(folders)?);
     let abstains =
         (lacks_epochs || lacks_extent) && newest.epoch() > 0 && abstain(folders, config)?;
     if lacks_extent {

@@ -1,7 +1,7 @@
 //! Rebuilds the server's state from files at startup, after a log truncation, and during a restore.
 
 pub mod rewrite;
-pub mod loading;
+pub mod loader_adapter;
 pub mod lost_files;
 pub mod recover;
 pub mod salvage;

@@ -13,15 +13,15 @@ use zk_wire::Zxid;
 
 use super::lost_files;
 use super::rewrite::{Rewrite, received_path};
+use crate::disk::apache::file_names::ApacheFiles;
 use crate::disk::apache::import::import;
-use crate::disk::apache::names::ApacheFiles;
+use crate::disk::directory::completeness::{check_end, stored_zxid};
 use crate::disk::directory::extent::Extent;
 use crate::disk::directory::folders::Folders;
 use crate::disk::directory::identity::{Identity, check_epoch, load_epochs, save_epochs};
 use crate::disk::directory::layout::{
     DataDir, list_snapshots, list_spares, snapshot_path, spare_path,
 };
-use crate::disk::directory::whole::{check_end, stored_zxid};
 use crate::disk::error::{Context, DiskError, Result};
 use crate::disk::files::{exists, remove};
 use crate::disk::log::allocator::SegmentDir;
@@ -32,7 +32,7 @@ use crate::disk::log::segment_set::{ListedSegment, LogGap, SegmentSet};
 use crate::disk::log::tail;
 use crate::disk::log::writer::LogPosition;
 use crate::disk::replay::Replay;
-use crate::disk::snapshots::ahead::each_piece;
+use crate::disk::snapshots::read_ahead::each_piece;
 use crate::disk::snapshots::snapshot::{SnapshotError, SnapshotReader};
 use crate::sys::file::{is_full, sync_dir};
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use zk_core::{Config, Recovered};
 use zk_wire::Zxid;
 
-use super::loading::Loading;
+use super::loader_adapter::Loading;
 use super::rewrite::received_path;
 use crate::disk::apache::snapshot::read_stream;
 use crate::disk::snapshots::snapshot::SnapshotFile;

@@ -1,7 +1,7 @@
 //! Periodic maintenance that keeps the data directory complete and within its space budget.
 
 use super::{Disk, LogState};
-use crate::disk::log::zeros::ACTIVE_AFTER_WRITE;
+use crate::disk::log::zero_fill::ACTIVE_AFTER_WRITE;
 use crate::settings::HistoryLimits;
 
 impl Disk {

@@ -1,7 +1,7 @@
 //! Reads, writes and purges snapshot files.
 
 pub mod snapshot;
-pub mod ahead;
+pub mod read_ahead;
 pub mod budget;
 mod bases;
 mod inventory;

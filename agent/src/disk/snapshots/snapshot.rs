@@ -21,7 +21,7 @@ use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{snapshot_path, temporary_path};
 use crate::disk::log::record::{u32_at, u64_at};
-use crate::disk::log::zeros::YIELDING_BYTES;
+use crate::disk::log::zero_fill::YIELDING_BYTES;
 use crate::disk::source::{MappedFile, Source, Window};
 use crate::sys::file::{finish_writeback, random_u64, start_writeback, sync_dir};
 

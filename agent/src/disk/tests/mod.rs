@@ -1,5 +1,5 @@
 //! Integration tests for the storage layer.
 
-mod life;
+mod lifecycle;
 mod crash;
 mod operator;

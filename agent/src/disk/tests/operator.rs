@@ -331,7 +331,7 @@ fn an_idle_log_gets_a_mark() {
         let scanned =
             scan_log(&[Part { path, header, source: &bytes }], None, &mut |_, _, _, _| Ok(()));
         if scanned.is_err()
-            && crate::disk::directory::whole::stored_zxid(dir.folders()).unwrap() == Zxid(1)
+            && crate::disk::directory::completeness::stored_zxid(dir.folders()).unwrap() == Zxid(1)
         {
             return;
         }

@@ -5,7 +5,7 @@
 //! time.
 
 use zk_core::config::APACHE_REQUEST_BYTES_MAX;
-use zk_core::measures::{MULTI_PATHS_MAX, shortened};
+use zk_core::metrics::{MULTI_PATHS_MAX, shortened};
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
 use zk_wire::multi::{SubRequest, SubRequests};

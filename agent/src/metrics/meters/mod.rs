@@ -5,14 +5,14 @@
 //! per transaction, and one extra clock read per turn.
 
 pub mod commits;
-pub mod hot;
+pub mod hot_keys;
 pub mod phases;
 pub mod traffic;
-pub mod slow;
+pub mod slow_requests;
 pub mod long_lists;
 
 use zk_core::histogram::Histogram;
-use zk_core::measures::SlowWrite;
+use zk_core::metrics::SlowWrite;
 use zk_core::replica::ZabPhase;
 use zk_core::{Now, Replica};
 use zk_wire::Zxid;
@@ -23,7 +23,7 @@ use crate::net::Clients;
 use crate::sys::clock;
 use commits::Commits;
 use phases::Phases;
-use slow::{SlowLog, SlowRequest};
+use slow_requests::{SlowLog, SlowRequest};
 use traffic::Traffic;
 
 /// Statistics for the snapshots that are written to disk.

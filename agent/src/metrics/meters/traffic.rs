@@ -9,14 +9,14 @@ use std::net::{IpAddr, SocketAddr};
 
 use zk_core::hash::{Rng, hash};
 use zk_core::histogram::Histogram;
-use zk_core::measures::{MULTI_PATHS_MAX, Written, by_namespace, shortened};
+use zk_core::metrics::{MULTI_PATHS_MAX, Written, by_namespace, shortened};
 use zk_core::replica::is_write;
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::{Op, Reader, path};
 
-use super::hot::Hot;
+use super::hot_keys::Hot;
 
 /// The highest number of operations per second at which every operation is sampled.
 const EXACT_OPS_MAX: u64 = 2000;
@@ -249,7 +249,7 @@ pub fn path_of<'a>(op: Op, body: &mut Reader<'a>) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::hot::hottest;
+    use super::super::hot_keys::hottest;
     use super::*;
 
     #[test]

@@ -1,6 +1,6 @@
 //! Iterates over the frames that one read from a client has returned.
 
-use crate::net::clients::client_port::{Framing, Item};
+use crate::net::clients::framing::{Framing, Item};
 
 /// The bytes from one read of a connection, and the current parsing position.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use std::os::fd::{AsRawFd, RawFd};
 
 use mio::net::TcpStream;
 
-use crate::net::clients::client_port::Framing;
+use crate::net::clients::framing::Framing;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
 use crate::net::clients::pause::{PauseReason, PauseReasons};
 use crate::net::clients::queue::Queue;

@@ -14,10 +14,10 @@ use zk_secure::identity::ClientId;
 use zk_secure::tls::{Outcome, Server};
 
 use super::Clients;
-use super::origin::{Origins, Verdict};
+use super::hostname_verification::{Origins, Verdict};
 use crate::net::certificates::InUse;
-use crate::net::clients::client_port::{BadLength, NO_TLS};
 use crate::net::clients::conn::{Conn, Entry};
+use crate::net::clients::framing::{BadLength, NO_TLS};
 use crate::net::log_limit::LogLimit;
 use crate::net::stream::{Shaken, Stream, reset_on_close};
 use crate::settings::{PortKind, SecureSettings};

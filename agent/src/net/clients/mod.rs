@@ -4,7 +4,7 @@
 //! after [`Clients::release`], so the core never confuses two clients. Queue entries can outlive a
 //! connection, so they contain its generation as well as its slot.
 
-pub mod client_port;
+pub mod framing;
 pub mod batch;
 pub mod throttle;
 pub mod refusals;
@@ -14,10 +14,10 @@ pub mod io_thread;
 pub mod pause;
 pub mod conn;
 mod counters;
-mod origin;
+mod hostname_verification;
 mod threads;
 mod handshake;
-mod held;
+mod liveness;
 mod close;
 mod budget;
 mod output;
@@ -77,7 +77,7 @@ pub struct Clients {
     dirty: Vec<ClientId>,
     /// The low-priority flush queue, for clients that have other output or are being closed.
     later: VecDeque<ClientId>,
-    held: held::Held,
+    held: liveness::Held,
     budget: budget::OutputBudget,
     /// Closed connections that have not been reported to the core. An entry includes the client's
     /// address if the connection ended before the core closed it.
@@ -120,7 +120,7 @@ impl Clients {
             parting: VecDeque::new(),
             dirty: Vec::new(),
             later: VecDeque::new(),
-            held: held::Held::default(),
+            held: liveness::Held::default(),
             budget: budget::OutputBudget::default(),
             gone: Vec::new(),
             deadlines: VecDeque::new(),

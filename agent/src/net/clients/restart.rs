@@ -4,8 +4,8 @@
 use std::os::fd::OwnedFd;
 
 use super::Clients;
-use super::client_port::Framing;
 use super::conn::{Conn, OUTPUT_SOFT_BYTES, Place};
+use super::framing::Framing;
 
 impl Clients {
     /// Returns whether any external client is connected without TLS.

@@ -12,7 +12,7 @@ use zk_core::{Members, PeerId, Port};
 use super::exchange::{self, Action, Packet, Party, may_begin, opening_length};
 use super::hosts::Hosts;
 use super::link::{Authentication, Link, Phase};
-use super::secure::why_no_tls;
+use super::tls::why_no_tls;
 use super::{FIRST_BYTE_MS, PeerCertificate, PeerEvent, Peers, token_of};
 use crate::log_events::SETTINGS_RELOADED;
 use crate::settings::QuorumSasl;

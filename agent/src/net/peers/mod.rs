@@ -12,8 +12,8 @@ mod link;
 mod unreachable;
 pub mod reachability;
 mod dial;
-mod moved;
-mod secure;
+mod rebind;
+mod tls;
 mod authenticate;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -36,9 +36,9 @@ pub use authenticate::SILENCE_MS;
 pub use bind::bind;
 pub use link::PeerCertificate;
 use link::{Link, Phase};
-use moved::Moves;
 use reachability::ReachabilityChecks;
-use secure::Secure;
+use rebind::Moves;
+use tls::Secure;
 pub use unreachable::DialFailure;
 use unreachable::Unreachable;
 
@@ -414,7 +414,7 @@ impl Peers {
             };
             if link.accepted && link.is_open() && count > 0 {
                 if link.due_ms != i64::MAX
-                    && let Some(reason) = secure::why_unexpected(link, &self.buffer[..count])
+                    && let Some(reason) = tls::why_unexpected(link, &self.buffer[..count])
                 {
                     self.note_refused(peer, reason);
                     self.forget(peer);

@@ -7,7 +7,7 @@
 pub mod der;
 pub mod oid;
 mod name;
-mod problem;
+mod unsupported;
 
 use std::fmt;
 use std::net::IpAddr;
@@ -16,7 +16,7 @@ use crate::calendar::{days_since_1970, year_month_day};
 use der::Reader;
 pub(crate) use name::has_keyword;
 pub use name::print as name;
-pub use problem::Problem;
+pub use unsupported::Problem;
 
 /// The length at which text from a certificate is truncated for logging.
 const PRINTABLE_CHARS_MAX: usize = 200;
@@ -93,7 +93,7 @@ pub fn read(der: &[u8]) -> Result<Info, Malformed> {
         is_authority: false,
         subject_der: fields.subject.whole.to_vec(),
         issuer_der: fields.issuer.whole.to_vec(),
-        problem: problem::find(fields.key.body, fields.algorithm)?,
+        problem: unsupported::find(fields.key.body, fields.algorithm)?,
     };
     if let Some(extensions) = fields.extensions {
         read_extensions(extensions, &mut info)?;

@@ -85,7 +85,7 @@ impl Library {
     /// versions use their default cache file.
     pub fn acceptor(self, name: Option<&Name>, keytab: &str) -> Result<Credential, String> {
         let keytab = (c"keytab", keytab);
-        if let Some(cache) = super::replays::cache()
+        if let Some(cache) = super::replay_cache::cache()
             && let Ok(credential) = self.credential(name, ACCEPT, &[keytab, (c"rcache", cache)])
         {
             return Ok(credential);

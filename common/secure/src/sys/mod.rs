@@ -3,5 +3,5 @@
 
 mod realms;
 mod bindings;
-mod replays;
+mod replay_cache;
 pub mod gss;

@@ -16,10 +16,10 @@ mod settings;
 mod verify;
 mod engine;
 mod stream;
-mod ends;
+mod endpoint;
 mod trial;
 
-pub use ends::{Client, Refusal, Server};
+pub use endpoint::{Client, Refusal, Server};
 pub use error::Error;
 pub use outcome::Outcome;
 pub use settings::{Ciphers, ClientCertificates, Names, Protocols, Settings};

@@ -1,6 +1,6 @@
 //! Runs an in-memory handshake to check certificates before any real connection depends on them.
 
-use super::ends::{Client, Server};
+use super::endpoint::{Client, Server};
 use super::settings::Settings;
 use super::stream::TlsStream;
 

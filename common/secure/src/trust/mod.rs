@@ -4,11 +4,11 @@
 //! stricter. webpki has different rules, so it is used only to verify signatures. A chain is
 //! untrusted input, so both its length and the number of signature checks are bounded.
 
-mod fault;
+mod error;
 mod signature;
 mod names;
-mod parsed;
-mod revoked;
+mod parsed_certificate;
+mod revocation;
 mod path;
 
 use std::collections::HashMap;
@@ -16,10 +16,10 @@ use std::collections::HashMap;
 use rustls::pki_types::CertificateDer;
 
 use crate::certificate::{Info, Malformed};
-pub use fault::{Fault, Kind};
-use parsed::Parsed;
+pub use error::{Fault, Kind};
+use parsed_certificate::Parsed;
 use path::Search;
-pub use revoked::List;
+pub use revocation::List;
 pub use signature::{Algorithms, Signed, is_signed};
 
 /// The maximum number of certificates in a chain. Java has the same limit.

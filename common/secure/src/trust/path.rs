@@ -4,9 +4,9 @@
 
 use std::fmt::Display;
 
-use super::fault::{Fault, Kind};
+use super::error::{Fault, Kind};
 use super::names::{General, SingleLabel};
-use super::parsed::{ANY_POLICY, Parsed};
+use super::parsed_certificate::{ANY_POLICY, Parsed};
 use super::{Role, Trust};
 use crate::certificate::{Problem, day, printable};
 

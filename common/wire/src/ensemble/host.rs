@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::fault::Fault;
+use super::error::Fault;
 use super::split;
 
 /// A network address whose host name has not been resolved.

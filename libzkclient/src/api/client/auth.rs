@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::kind::{Answer, Done, Then, Wait};
+use super::delivery::{Answer, Done, Then, Wait};
 use super::{Client, deadline};
 use crate::error::{Error, Result};
 

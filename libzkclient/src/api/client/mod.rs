@@ -5,7 +5,7 @@
 //! all other callbacks.
 
 mod settings;
-mod kind;
+mod delivery;
 mod explain;
 mod auth;
 mod background;
@@ -31,8 +31,8 @@ use crate::runtime::worker::Lease;
 use crate::session::hosts::{ConnectString, repeated_chroot_warning};
 use crate::session::{Config, Counters, Extra, Identity, QueueLimits, Ticket};
 use crate::state::State;
-pub use kind::{Answer, ClientKind, Done, Wait};
-use kind::{Waited, locked, wait};
+pub use delivery::{Answer, ClientKind, Done, Wait};
+use delivery::{Waited, locked, wait};
 pub use settings::{Settings, Watcher};
 
 /// The maximum time to wait for the server to confirm a close, in milliseconds.

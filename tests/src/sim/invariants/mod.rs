@@ -5,7 +5,7 @@
 //! Some are implemented elsewhere, such as 26 (the client history), 27 (recovery after the faults)
 //! and 29 (liveness after recovery).
 
-mod history;
+mod logs;
 mod replay;
 mod served;
 mod wire;

@@ -6,7 +6,7 @@
 mod witness;
 mod wrong_leader;
 mod boot;
-mod lists;
+mod membership;
 mod damage;
 mod restores;
 mod addresses;

@@ -3,7 +3,7 @@
 //! Each scenario panics if the rule that it tests is violated. `tests/bugs.rs` also runs each one
 //! with that rule disabled.
 
-use zk_core::order::Order;
+use zk_core::leader_command::Order;
 use zk_core::replica::Trouble;
 use zk_core::{Cluster, Members};
 

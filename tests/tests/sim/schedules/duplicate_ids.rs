@@ -6,7 +6,7 @@ use zk_core::zab::election::{State, Vote};
 use zk_core::zab::extension;
 use zk_core::zab::packet::{PROTOCOL, kind};
 use zk_core::{Cluster, PeerId, Port};
-use zk_tests::sim::stage::{Said, Stage, learner_info};
+use zk_tests::sim::peer_harness::{Said, Stage, learner_info};
 use zk_wire::Zxid;
 
 const NEW: Epochs = Epochs { accepted: 0, current: 0 };

@@ -7,7 +7,7 @@ use zk_tests::drive::model::Change;
 use zk_tests::history::Request;
 use zk_tests::sim::World;
 use zk_tests::sim::disk::Loss;
-use zk_tests::sim::stage::{Stage, learner_info};
+use zk_tests::sim::peer_harness::{Stage, learner_info};
 use zk_wire::Zxid;
 
 /// Goal: two of five that are settled on a dead leader, a leader that hears and is not heard, and a

@@ -4,7 +4,7 @@ use zk_core::txn::TxnHeader;
 use zk_core::zab::packet::{self, PROTOCOL, kind};
 use zk_core::{Epochs, Port};
 use zk_tests::record;
-use zk_tests::sim::stage::{Stage, create_txn, learner_info};
+use zk_tests::sim::peer_harness::{Stage, create_txn, learner_info};
 use zk_wire::jute::Reader;
 use zk_wire::{Code, Op, Writer, Zxid};
 

@@ -3,7 +3,7 @@
 use zk_core::zab::election::{State, Vote};
 use zk_core::zab::packet::kind;
 use zk_core::{Epochs, Port};
-use zk_tests::sim::stage::{Stage, create_txn, learner_info};
+use zk_tests::sim::peer_harness::{Stage, create_txn, learner_info};
 use zk_wire::Zxid;
 
 const ONE: Epochs = Epochs { accepted: 1, current: 1 };

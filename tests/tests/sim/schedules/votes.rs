@@ -5,7 +5,7 @@ use zk_core::zab::packet::kind;
 use zk_core::{Epochs, Port};
 use zk_tests::sim::World;
 use zk_tests::sim::disk::Loss;
-use zk_tests::sim::stage::{Stage, create_txn, learner_info};
+use zk_tests::sim::peer_harness::{Stage, create_txn, learner_info};
 use zk_wire::jute::Reader;
 use zk_wire::{Writer, Zxid};
 

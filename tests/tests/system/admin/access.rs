@@ -2,10 +2,10 @@
 
 use std::os::unix::fs::PermissionsExt;
 
+use zk_tests::credentials::Files;
 use zk_tests::fixture::Conn;
 use zk_tests::record;
 use zk_tests::scratch::Scratch;
-use zk_tests::secured::Files;
 use zk_tests::server::Server;
 use zk_tests::tunnel::{self, Tunnel};
 use zk_tests::wait;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde_json::Value;
+use zk_tests::credentials::Files;
 use zk_tests::fixture::Conn;
-use zk_tests::secured::Files;
 use zk_tests::server::Server;
 use zk_tests::tunnel::{self, Tunnel};
 use zk_tests::{record, wait};

@@ -3,8 +3,8 @@
 //! Goal: a user's password grants what it grants on the client port, and nothing more.
 //! Method: real servers with a superuser and an ordinary user. A proxy header makes a caller remote.
 
+use zk_tests::credentials::Files;
 use zk_tests::fixture::Conn;
-use zk_tests::secured::Files;
 use zk_tests::server::Server;
 use zk_tests::tunnel::{self, Tunnel};
 use zk_tests::{record, wait};

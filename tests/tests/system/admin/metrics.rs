@@ -1,6 +1,6 @@
 //! `/metrics`. `tests/hosts/monitoring` reads it with a real Prometheus.
 
-use zk_tests::secured::Files;
+use zk_tests::credentials::Files;
 use zk_tests::tunnel::{self, Tunnel};
 use zk_tests::{four_letter, record};
 use zk_wire::{Code, Op};

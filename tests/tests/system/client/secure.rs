@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use zk_tests::certificates::{Authority, Wish};
+use zk_tests::credentials::Files;
 use zk_tests::ports::free_address;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::Release;
 use zk_tests::wait;

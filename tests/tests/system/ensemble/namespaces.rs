@@ -1,6 +1,6 @@
 //! The metrics by namespace, on a leader and on a follower.
 
-use zk_core::measures::NAMESPACES_MAX;
+use zk_core::metrics::NAMESPACES_MAX;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
 use zk_tests::server::Kind;

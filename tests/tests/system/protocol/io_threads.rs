@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use zk_tests::credentials::Files;
 use zk_tests::fixture::Conn;
 use zk_tests::raw::new_session;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
 use zk_tests::{four_letter, record, wait};

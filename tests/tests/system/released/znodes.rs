@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use zk_agent::commands::tools::describe::utc;
+use zk_agent::commands::tools::txn_format::utc;
 use zk_tests::fixture::Conn;
 use zk_tests::record;
 use zk_wire::{Acl, Op, Reader, Stat};

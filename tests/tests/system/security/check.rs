@@ -2,10 +2,10 @@
 
 use std::process::Stdio;
 
+use zk_tests::credentials::Files;
 use zk_tests::ports::free_address;
 use zk_tests::process::{self, Process};
 use zk_tests::program::our_binary;
-use zk_tests::secured::Files;
 use zk_tests::wait;
 
 const TLS: &str = "secureClientPort=SECURE secureClientPortAddress=127.0.0.1 \

@@ -6,12 +6,12 @@ use std::process::Command;
 use std::time::Instant;
 
 use zk_tests::certificates::Wish;
+use zk_tests::credentials::Files;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::fixture::Conn;
 use zk_tests::four_letter::{ask, field};
 use zk_tests::program::{run, zkctl_binary};
 use zk_tests::raw::new_session;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
 use zk_tests::wait::DEADLINE;

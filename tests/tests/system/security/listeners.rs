@@ -5,10 +5,10 @@
 use std::net::{TcpListener, TcpStream};
 
 use zk_config::keys::{self, Support};
+use zk_tests::credentials::Files;
 use zk_tests::ports::free_ports;
 use zk_tests::process::{Process, command};
 use zk_tests::program::our_binary;
-use zk_tests::secured::Files;
 use zk_tests::wait;
 
 /// The address key and port key of each listener, and whether `0.0.0.0` includes IPv6 there.

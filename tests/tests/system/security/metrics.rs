@@ -6,11 +6,11 @@ use std::path::Path;
 
 use zk_secure::{certificate, store};
 use zk_tests::certificates::{Authority, Wish};
+use zk_tests::credentials::Files;
 use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::fixture::Conn;
 use zk_tests::ports::free_address;
 use zk_tests::raw::new_session;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tunnel::{Tunnel, settings};
 use zk_tests::wait;

@@ -4,8 +4,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use zk_tests::certificates::Wish;
+use zk_tests::credentials::Files;
 use zk_tests::program::our_binary;
-use zk_tests::secured::Files;
 
 #[test]
 fn stores_between_servers_are_tried() {

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use zk_agent::settings::load::load_bytes;
 use zk_config::keys::{self, Part, Support};
+use zk_tests::credentials::Files;
 use zk_tests::program::zkctl_binary;
-use zk_tests::secured::Files;
 
 const FAMILIES: [&str; 3] = ["ssl.", "ssl.quorum.", "metricsProvider.ssl."];
 

@@ -9,10 +9,10 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
+use zk_tests::credentials::Files;
 use zk_tests::ensemble::Ensemble;
 use zk_tests::ports::free_address;
 use zk_tests::scratch::Scratch;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::wait;
 

@@ -8,11 +8,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
+use zk_tests::credentials::Files;
 use zk_tests::ports::free_address;
 use zk_tests::process::{self, Process};
 use zk_tests::program::{our_binary, run};
 use zk_tests::scratch::Scratch;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::{Release, tool};
 use zk_tests::wait;

@@ -8,11 +8,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use zk_tests::credentials::Files;
 use zk_tests::ensemble::Member;
 use zk_tests::ports::free_address;
 use zk_tests::program::run;
 use zk_tests::scratch::Scratch;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::Release;
 use zk_tests::wait;

@@ -1,6 +1,6 @@
 //! TLS and SASL by the options of a call.
 
-use zk_tests::secured::Files;
+use zk_tests::credentials::Files;
 use zk_tests::server::{Kind, Options, Server};
 use zk_tests::tools::Release;
 

@@ -2,9 +2,9 @@
 
 use std::os::unix::fs::PermissionsExt;
 
+use zk_tests::credentials::Files;
 use zk_tests::ensemble::{Ensemble, Member};
 use zk_tests::scratch::Scratch;
-use zk_tests::secured::Files;
 use zk_tests::server::{Kind, Options};
 use zk_tests::wait;
 

@@ -1,6 +1,6 @@
 //! The `backup` command, which downloads a snapshot of all data from a server's admin port.
 
-pub mod checked;
+pub mod verifier;
 
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal};
@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 use zk_wire::status::is_not_serving;
 
-use super::backup::checked::Checked;
+use super::backup::verifier::Checked;
 use crate::base::durable::{self, FileAccess, IfExists, PendingFile};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::of_file;

@@ -14,7 +14,7 @@ use hdrhistogram::Histogram;
 use mio::{Events, Interest, Poll, Token};
 use zk_wire::Code;
 
-use crate::commands::bench::link::{CHUNK, Done, Link};
+use crate::commands::bench::connection::{CHUNK, Done, Link};
 
 /// The highest latency that a histogram can record, which is one hour.
 const LATENCY_NS_MAX: u64 = 3_600_000_000_000;

@@ -7,9 +7,9 @@
 //!
 //! A run creates all of its znodes under one parent and deletes them at the end, even after Ctrl-C.
 
-mod link;
+mod connection;
 mod engine;
-mod plan;
+mod workload;
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -20,11 +20,11 @@ use zkclient::calls::Mode;
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::output::progress::Progress;
-use crate::session::conn::addresses;
+use crate::session::client_session::addresses;
 use crate::session::context::Context;
+use connection::Link;
 use engine::{Outcome, Pace};
-use link::Link;
-use plan::{Bulk, Mix, Names};
+use workload::{Bulk, Mix, Names};
 
 /// The maximum number of connections. Each one needs a session and a file descriptor.
 const CONNECTIONS_MAX: i64 = 10_000;

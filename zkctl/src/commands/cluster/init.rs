@@ -8,11 +8,11 @@ use std::time::Duration;
 use zk_wire::ensemble::{Ensemble, hosts_checksum};
 use zk_wire::status::MemberStatus;
 
-use super::alike::check_against;
 use super::args::Init;
 use super::change::{Change, Data, RECONFIG, tell};
 use super::local::{Local, Stored};
-use super::others::{self, EPOCH_LEAP, Other, is_just_recovered};
+use super::peers::{self, EPOCH_LEAP, Other, is_just_recovered};
+use super::security_check::check_against;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::zoo_cfg;
 use crate::commands::safe_to_stop;
@@ -28,7 +28,7 @@ pub fn init(ctx: &mut Context<'_>, args: &Init) -> Result<()> {
     let (list, id) = args.ports.list(&args.hosts, args.id, local.is_plain())?;
     // Query the peers before reading the local data. In the other order, a server that synchronizes
     // in between would appear to be out of date.
-    let others = others::running(ctx, &local, &list, Some(id), true)?;
+    let others = peers::running(ctx, &local, &list, Some(id), true)?;
     compare_memberships(ctx, &list, &others)?;
     if !local.serves_as_member() {
         for warning in check_against(&local, &others)? {
@@ -222,7 +222,7 @@ fn member_data_action(
     let can_set_aside = if args.set_aside {
         is_recovered || successor.is_some() || (!serves && (!is_compatible || is_refused()))
     } else {
-        is_recovered && !serves && !has_own_znodes && others::overlap(old, local.id, new)
+        is_recovered && !serves && !has_own_znodes && peers::overlap(old, local.id, new)
     };
     if can_set_aside {
         return Ok(Data::SetAside);

@@ -12,20 +12,20 @@ use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, Server};
 use zk_wire::status::PlainPort;
 
-use super::alike::{check_protection, check_quorum_settings};
 use super::args::Join;
 use super::change::{Change, Data, RECONFIG, tell};
+use super::leader_requests::{free_id, no_such_member, reconfig};
 use super::local::{Local, is_loopback, is_wildcard, patience};
-use super::orders::{free_id, no_such_member, reconfig};
-use super::others::{id_in, overlap};
+use super::peers::{id_in, overlap};
+use super::security_check::{check_protection, check_quorum_settings};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::quoting::sh_quoted;
 use crate::base::{host, zoo_cfg};
 use crate::commands::tls::Remote;
+use crate::ensemble::member_probe::{Seen, Survey, serving};
 use crate::ensemble::servers::{CONFIG, configuration};
 use crate::ensemble::states::standalone;
-use crate::ensemble::survey::{Seen, Survey, serving};
-use crate::session::conn::addresses;
+use crate::session::client_session::addresses;
 use crate::session::context::Context;
 use crate::session::four_letter;
 
@@ -121,7 +121,7 @@ pub fn join(ctx: &mut Context<'_>, args: &Join, dead: Option<i64>) -> Result<()>
         "only the membership was copied; make sure that the other settings match on all members",
     );
     if new_list != list && !local.settings.is_on(RECONFIG) {
-        tell(ctx, super::save::ADVICE);
+        tell(ctx, super::save_membership::ADVICE);
     }
     Ok(())
 }
@@ -441,7 +441,7 @@ mod tests {
     use zk_wire::status::MemberStatus;
 
     use super::*;
-    use crate::ensemble::survey::Status;
+    use crate::ensemble::member_probe::Status;
     use crate::session::four_letter::Answer;
 
     #[test]

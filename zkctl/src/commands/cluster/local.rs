@@ -22,9 +22,9 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::admin::{Client, Report};
 use crate::ensemble::client_addresses::joined;
+use crate::ensemble::member_probe::{ServerFault, Status, Survey};
 use crate::ensemble::servers::limit;
 use crate::ensemble::stores;
-use crate::ensemble::survey::{ServerFault, Status, Survey};
 use crate::session::context::Context;
 use crate::session::four_letter::ask_plain;
 
@@ -171,7 +171,9 @@ impl<'a> Local<'a> {
             }
         }
         Ok(match (port, list.servers.values().next()) {
-            (Some(port), Some(first)) if ctx.target.servers == crate::session::conn::SERVERS => {
+            (Some(port), Some(first))
+                if ctx.target.servers == crate::session::client_session::SERVERS =>
+            {
                 survey.near(&[joined(&first.addresses[0].host, &port.to_string())])
             }
             _ => survey,

@@ -8,14 +8,14 @@ mod args;
 mod status;
 mod local;
 mod change;
-mod others;
-mod alike;
+mod peers;
+mod security_check;
 mod init;
-mod save;
-mod orders;
+mod save_membership;
+mod leader_requests;
 mod join;
 mod recover;
-mod empty;
+mod clear_data;
 
 pub use args::ClusterCommand;
 
@@ -46,16 +46,18 @@ fn dispatch(ctx: &mut Context<'_>, command: &ClusterCommand) -> Result<()> {
     let (name, result) = match command {
         ClusterCommand::Init(args) => ("init", init::init(ctx, args)),
         ClusterCommand::Join(args) => ("join", join::join(ctx, args, None)),
-        ClusterCommand::Admit(args) => ("admit", orders::admit(ctx, args)),
-        ClusterCommand::Remove(args) => ("remove", orders::remove(ctx, args)),
-        ClusterCommand::SaveList(args) => ("save-list", save::save_list(ctx, args)),
+        ClusterCommand::Admit(args) => ("admit", leader_requests::admit(ctx, args)),
+        ClusterCommand::Remove(args) => ("remove", leader_requests::remove(ctx, args)),
+        ClusterCommand::SaveList(args) => ("save-list", save_membership::save_list(ctx, args)),
         ClusterCommand::Replace(args) => match args.dead {
             Some(id) => ("replace", join::join(ctx, &args.join, Some(id))),
-            None => ("replace", empty::replace(ctx, &args.join)),
+            None => ("replace", clear_data::replace(ctx, &args.join)),
         },
         ClusterCommand::Recover(args) => ("recover", recover::recover(ctx, args)),
-        ClusterCommand::MoveLeader(args) => ("move-leader", orders::move_leader(ctx, args)),
-        ClusterCommand::Reset(args) => ("reset", empty::reset(ctx, args)),
+        ClusterCommand::MoveLeader(args) => {
+            ("move-leader", leader_requests::move_leader(ctx, args))
+        }
+        ClusterCommand::Reset(args) => ("reset", clear_data::reset(ctx, args)),
         ClusterCommand::Status => return status::status(ctx),
     };
     result.map_err(|failure| {

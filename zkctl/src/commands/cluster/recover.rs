@@ -13,7 +13,7 @@ use zk_wire::ensemble::Ensemble;
 use super::args::Recover;
 use super::change::{Change, Data, RECONFIG, confirm, tell};
 use super::local::{Local, Stored};
-use super::others::{self, EPOCH_LEAP, Other};
+use super::peers::{self, EPOCH_LEAP, Other};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::of_file;
 use crate::output::printer::{date, printable, remark};
@@ -133,7 +133,7 @@ fn check_peers(
     {
         list.servers.retain(|_, server| !asked.contains(&server.addresses));
         asked.extend(list.servers.values().map(|server| server.addresses.clone()));
-        for other in others::running(ctx, local, &list, local_id, is_from_command_line)? {
+        for other in peers::running(ctx, local, &list, local_id, is_from_command_line)? {
             let stop = "run systemctl stop zk-agent on all other members first";
             let is_alone = other.serves_alone();
             let Other { host, serves, info, .. } = other;

@@ -15,14 +15,14 @@ use crate::base::{host, zoo_cfg};
 use crate::commands::health::certificate_remark;
 use crate::ensemble::admin::local_report;
 use crate::ensemble::client_addresses::ClientAddresses;
+use crate::ensemble::member_probe::{Seen, Status, in_parallel, serving};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{configuration, limit};
 use crate::ensemble::states::{role, standalone, states, survey};
-use crate::ensemble::survey::{Seen, Status, in_parallel, serving};
 use crate::output::printer::{hex, remark};
-use crate::session::conn::addresses;
+use crate::session::client_session::addresses;
+use crate::session::connect_diagnosis::quorum_is_lost;
 use crate::session::context::Context;
-use crate::session::no_session::quorum_is_lost;
 
 /// Returns whether two `host:port` addresses refer to the same server.
 fn is_same_server(one: &str, other: &str) -> bool {

@@ -16,7 +16,7 @@ use crate::base::duration;
 use crate::base::failure::{Failure, Result};
 use crate::base::host::of_file;
 use crate::base::suggest::nearest;
-use crate::session::conn::addresses;
+use crate::session::client_session::addresses;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 

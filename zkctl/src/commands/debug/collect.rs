@@ -16,10 +16,10 @@ use crate::base::zoo_cfg;
 use crate::commands::health::checks;
 use crate::ensemble::admin::client::Client;
 use crate::ensemble::client_addresses::ClientAddresses;
+use crate::ensemble::member_probe::in_parallel;
 use crate::ensemble::servers::{CONFIG, limit, parse_config};
-use crate::ensemble::survey::in_parallel;
 use crate::output::printer::{harmless, printable};
-use crate::session::conn::{Conn, Target, addresses};
+use crate::session::client_session::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, remedy};
 

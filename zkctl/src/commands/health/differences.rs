@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use zk_wire::status::AccessChecksums;
 
-use crate::ensemble::survey::Seen;
+use crate::ensemble::member_probe::Seen;
 
 /// Returns a warning for each checksum on which the members disagree.
 pub fn warnings(members: &[Seen]) -> Vec<String> {

@@ -11,11 +11,11 @@ use zk_wire::Zxid;
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::member_probe::Seen;
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{limit, located};
-use crate::ensemble::survey::Seen;
 use crate::output::printer::{self, Output};
-use crate::session::conn::{Conn, Target};
+use crate::session::client_session::{Conn, Target};
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, DISK_IS_FULL, ask, remedy};
 

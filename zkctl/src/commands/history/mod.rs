@@ -6,7 +6,7 @@ pub mod source;
 use serde_json::{Map, Value, json};
 
 use crate::base::failure::{Failure, Result};
-use crate::base::lines::each_line;
+use crate::base::input_lines::each_line;
 use crate::commands::ephemerals::session_id;
 use crate::commands::export::finish_stdout;
 use crate::output::encoding::put_data;

@@ -12,7 +12,7 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::commands::demo;
 use crate::ensemble::demo_server;
-use crate::session::conn::{SERVERS, addresses};
+use crate::session::client_session::{SERVERS, addresses};
 use crate::session::context::{Context, join};
 use crate::session::four_letter::connect;
 

@@ -8,12 +8,12 @@ use std::path::Path;
 use zk_secure::sasl::jaas::{self, Mechanism, Section};
 use zk_wire::properties::{Document, is_secret};
 
-use super::found::{Found, JAAS, names_a_file, path_of};
+use super::discovered_settings::{Found, JAAS, names_a_file, path_of};
 use super::plan::{Disposition, Plan, Row};
 use crate::base::durable::{FileAccess, IfExists, write_file};
 use crate::base::failure::Result;
 use crate::base::host;
-use crate::base::readable::Reader;
+use crate::base::read_access::Reader;
 
 /// The maximum number of bytes read from a JAAS file.
 const JAAS_BYTES_MAX: u64 = 4 << 20;

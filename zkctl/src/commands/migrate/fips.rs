@@ -7,9 +7,9 @@ use zk_config::keys;
 use zk_config::names::SASL_USERS;
 use zk_secure::sasl::jaas::Mechanism;
 
+use super::discovered_settings::{Found, JAAS};
 use super::files::read_jaas;
-use super::found::{Found, JAAS};
-use super::newest::Program;
+use super::newest_data::Program;
 
 const WARNING: &str = "ZooKeeper 3.9.6 and later reject SASL passwords (DIGEST-MD5) in FIPS mode, \
     which is on by default; add fips-mode=false to ZooKeeper's zoo.cfg";
@@ -50,7 +50,7 @@ fn uses_passwords(found: &Found, program: Program) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::migrate::found::tests::found;
+    use crate::commands::migrate::discovered_settings::tests::found;
 
     #[test]
     fn only_password_logins_cause_the_warning() {

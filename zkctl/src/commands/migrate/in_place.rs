@@ -12,19 +12,19 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use zk_wire::status::ServerMode;
 
-use super::admission::{Admission, Wanted, line};
+use super::access_check::{Admission, Wanted, line};
+use super::discovered_settings::{Found, apache_passes_over};
 use super::fips;
-use super::found::{Found, apache_passes_over};
-use super::newest::{Both, Program};
+use super::installation::{ANSWER, Search, Source, Srvr, Waived, check_config};
+use super::newest_data::{Both, Program};
 use super::plan::Disposition;
-use super::running::{agent_options, split};
-use super::source::{ANSWER, Search, Source, Srvr, Waived, check_config};
+use super::process::{agent_options, split};
 use super::steps::{self, Undo, say};
 use super::units::Unit;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host;
 use crate::commands::safe_to_stop;
-use crate::session::conn::{Conn, Target, addresses};
+use crate::session::client_session::{Conn, Target, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::ask_plain;
 

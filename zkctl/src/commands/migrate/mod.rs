@@ -8,17 +8,17 @@
 //! Validating the configuration and reading data files are left to zk-agent's subcommands. A
 //! migration fails if the new server's access rules differ from those of the old server.
 
-mod newest;
-mod running;
+mod newest_data;
+mod process;
 mod scripts;
 mod units;
-mod found;
-mod admission;
-mod changes;
+mod discovered_settings;
+mod access_check;
+mod behavior_changes;
 mod plan;
 mod files;
 mod fips;
-mod source;
+mod installation;
 mod args;
 mod copy_check;
 mod steps;
@@ -32,14 +32,14 @@ use zk_wire::properties::{Document, is_secret};
 
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{self, agent};
-use crate::base::readable::Reader;
+use crate::base::read_access::Reader;
 use crate::session::context::Context;
-use admission::{Admission, Wanted};
+use access_check::{Admission, Wanted};
 use args::{Back, Common, From};
-use found::Found;
-use newest::Program;
+use discovered_settings::Found;
+use installation::{Search, Source, Waived};
+use newest_data::Program;
 use plan::{Destination, Disposition, Plan, Row};
-use source::{Search, Source, Waived};
 
 /// The subcommands that migrate a server from ZooKeeper to zk-agent and back.
 #[derive(Clone, Debug, clap::Subcommand)]

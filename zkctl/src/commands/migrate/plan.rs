@@ -10,10 +10,10 @@ use zk_secure::store::UNMARKED;
 use zk_wire::properties::{Document, is_secret};
 use zk_wire::tool_output::{WarningKind, config_refusal, config_warnings};
 
-use super::admission::{Wanted, decides};
-use super::changes;
-use super::found::{Found, apache_passes_over, key_of_option};
-use super::newest::Program;
+use super::access_check::{Wanted, decides};
+use super::behavior_changes;
+use super::discovered_settings::{Found, apache_passes_over, key_of_option};
+use super::newest_data::Program;
 use crate::base::failure::Result;
 use crate::base::zoo_cfg::DYNAMIC;
 
@@ -326,7 +326,7 @@ pub fn plan(
     for (key, text) in plan.drop_refused(check)? {
         plan.add_warning(&key, &text);
     }
-    for (key, message) in changes::of(&found.in_force(Program::Apache)) {
+    for (key, message) in behavior_changes::of(&found.in_force(Program::Apache)) {
         plan.mark(key, Disposition::Changed, message);
     }
     Ok(plan)
@@ -344,7 +344,7 @@ pub fn judgement(file: &Path, code: i32, out: &str, error: &str) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::migrate::found::tests::found;
+    use crate::commands::migrate::discovered_settings::tests::found;
     use crate::commands::migrate::scripts::Scripts;
 
     const CONFIG: &str = "# c\ntickTime=2000\ndataDir=/tmp/zookeeper\ndataLogDir=/log\n\

@@ -9,18 +9,18 @@ use zk_wire::Zxid;
 use zk_wire::status::ServerMode;
 use zk_wire::tool_output::{VerifyReport, exported_zxid};
 
-use super::admission::{Admission, decides};
+use super::access_check::{Admission, decides};
 use super::args::{Back, Common, From};
 use super::copy_check::compare_digests;
+use super::discovered_settings::{Found, key_of_option};
 use super::files;
-use super::found::{Found, key_of_option};
-use super::newest::{Both, Program};
+use super::installation::{Source, Srvr};
+use super::newest_data::{Both, Program};
 use super::plan::Plan;
-use super::source::{Source, Srvr};
 use crate::base::durable::sync_directory;
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::{self, agent, must, of_file, wait_for, with_suffix};
-use crate::base::readable::Reader;
+use crate::base::read_access::Reader;
 use crate::base::zoo_cfg;
 use crate::session::context::Context;
 use crate::session::four_letter::connect;
@@ -534,7 +534,7 @@ mod tests {
         }
         let mut export = Command::new("sh");
         export.args(["-c", "mkdir -p $0/version-2 && cd $0/version-2 && touch snapshot.1 log.1"]);
-        let target = crate::session::conn::Target {
+        let target = crate::session::client_session::Target {
             servers: String::new(),
             session_timeout_ms: 1,
             call_timeout_ms: 1,

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::running::{agent_line, agent_options, split};
+use super::process::{agent_line, agent_options, split};
 use super::scripts::Scripts;
 use crate::base::failure::Result;
 use crate::base::host::of_file;

@@ -8,7 +8,7 @@ use zk_secure::store;
 use zk_secure::tls::{Client, Settings};
 
 use super::probe::{self, Found, verified};
-use super::{configured, crl, refused};
+use super::{check_config, crl, rejections};
 use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::stores;
 use crate::output::printer::remark;
@@ -85,7 +85,7 @@ fn check(args: &Check, target: &str) -> Vec<(String, Found)> {
         .extension()
         .is_some_and(|extension| extension.eq_ignore_ascii_case("cfg") || extension == "properties")
     {
-        return configured::check(path).unwrap_or_else(|failure| single(Err(failure)));
+        return check_config::check(path).unwrap_or_else(|failure| single(Err(failure)));
     }
     single(if path.exists() { check_file(args, path) } else { check_server(args, target) })
 }
@@ -95,10 +95,10 @@ fn check_file(args: &Check, path: &Path) -> Found {
         // A file without a key may be a trust store.
         let password = password(args).unwrap_or_default();
         let store = probe::read(path, |bytes| store::trusted(bytes, &password));
-        let faults = store.map(|store| refused::of_trusted(&store)).unwrap_or_default();
+        let faults = store.map(|store| rejections::of_trusted(&store)).unwrap_or_default();
         if faults.is_empty() { failure } else { Failure::new(exit::NO, faults.join("; ")) }
     })?;
-    if refused::is_not_for_clients(&settings) {
+    if rejections::is_not_for_clients(&settings) {
         eprintln!(
             "zkctl: {}: the key usage extensions do not allow it as a client certificate",
             path.display()
@@ -108,7 +108,7 @@ fn check_file(args: &Check, path: &Path) -> Found {
     let unusable = Client::new(&settings).err().map(|refusal| refusal.to_string());
     let leaf = probe::leaf(&settings.chain)?;
     remark_if_revoked(path, &args.ca, &leaf);
-    verified(leaf, unusable.or_else(|| refused::of_chain(&settings, false)))
+    verified(leaf, unusable.or_else(|| rejections::of_chain(&settings, false)))
 }
 
 /// Warns if a CRL next to the certificate or the CA revokes `leaf`. This is not an error, because

@@ -13,13 +13,13 @@ use zk_wire::properties::Document;
 
 use super::args::Enable;
 use super::check;
-use super::files::Conf;
 use super::members::{Member, at_host, members};
+use super::remote_config::Conf;
 use super::steps::{State, Step, changes, in_force, towards};
 use crate::base::failure::{Failure, Result, exit};
 use crate::base::host::confirmed;
 use crate::commands::safe_to_stop::{of_id, staying};
-use crate::ensemble::survey::Survey;
+use crate::ensemble::member_probe::Survey;
 use crate::output::printer::{Output, remark};
 use crate::session::context::Context;
 use crate::session::four_letter::host;

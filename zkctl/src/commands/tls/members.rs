@@ -9,13 +9,13 @@ use zk_wire::status::ServerStatus;
 
 use super::args::Enable;
 use super::authority::{self, now_s};
-use super::files::Conf;
 use super::remote::Remote;
+use super::remote_config::Conf;
 use super::steps::{State, Wanted};
 use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::member_probe::{Seen, Survey};
 use crate::ensemble::servers::{CONFIG, limit, parse_config};
-use crate::ensemble::survey::{Seen, Survey};
-use crate::session::conn::addresses;
+use crate::session::client_session::addresses;
 use crate::session::context::Context;
 use crate::session::four_letter::{Answer, ask, host, remedy};
 

@@ -11,11 +11,11 @@ mod crl;
 mod revoke;
 mod steps;
 mod probe;
-mod refused;
-mod configured;
+mod rejections;
+mod check_config;
 mod check;
 mod remote;
-mod files;
+mod remote_config;
 mod members;
 mod enable;
 
@@ -27,13 +27,13 @@ use zk_secure::certificate;
 
 use crate::base::failure::{Failure, Result};
 use crate::output::printer::remark;
-use crate::session::conn::addresses;
+use crate::session::client_session::addresses;
 use crate::session::context::Context;
 use args::{Client, Enable, HostArgs, Init, Renew, RevokeArgs};
 use authority::{Authority, Subject};
 use crl::RevocationList;
 
-pub use configured::refused_in;
+pub use check_config::refused_in;
 pub use remote::Remote;
 
 /// The subcommands that manage TLS certificates.

@@ -11,7 +11,7 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::ensemble::servers::limit;
 use crate::output::screen::{Board, Grid, Key, Line, Screen, Size};
 use crate::output::style::{Tone, grouped, is_screen, padded};
-use crate::session::conn::addresses;
+use crate::session::client_session::addresses;
 use crate::session::context::Context;
 use reader::Reader;
 use servers::Member;
@@ -80,7 +80,7 @@ pub fn ui(ctx: &mut Context<'_>, args: &Ui) -> Result<()> {
         servers: ctx.target.servers.clone(),
         members: servers::members(
             conn.as_deref(),
-            &crate::ensemble::survey::Survey::new(ctx)?,
+            &crate::ensemble::member_probe::Survey::new(ctx)?,
             &addresses(&ctx.target.servers)?,
         ),
         limit: limit(ctx),

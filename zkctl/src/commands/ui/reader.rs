@@ -11,7 +11,7 @@ use zk_wire::{Acl, Code, Stat};
 use zkclient::{Client, Error, calls};
 
 use crate::base::failure::{Failure, Result};
-use crate::session::conn::{Conn, Target};
+use crate::session::client_session::{Conn, Target};
 use crate::session::context::child;
 
 /// The znodes that the tree page currently needs.

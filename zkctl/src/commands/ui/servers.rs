@@ -9,11 +9,11 @@ use zk_wire::wording::{is_refusal, printable};
 use crate::base::failure::Result;
 use crate::commands::health::short_version;
 use crate::commands::top::{self, Sample};
+use crate::ensemble::member_probe::Survey;
 use crate::ensemble::servers::parse_config;
-use crate::ensemble::survey::Survey;
 use crate::output::screen::{Board, Column, Found, Grid};
-use crate::output::wording::operation;
-use crate::session::conn::Conn;
+use crate::output::table_labels::operation;
+use crate::session::client_session::Conn;
 use crate::session::four_letter::{Answer, Connection, ask, connections, remedy};
 
 /// The sessions page refreshes less often, because the output of `cons` is large on a busy server.

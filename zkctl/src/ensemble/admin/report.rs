@@ -18,7 +18,7 @@ use crate::base::failure::{Failure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::servers::limit;
 use crate::output::printer::{printable, remark};
-use crate::session::conn::{SERVERS, addresses};
+use crate::session::client_session::{SERVERS, addresses};
 use crate::session::context::Context;
 use crate::session::four_letter::{fields, hex};
 

@@ -6,12 +6,12 @@ mod keys;
 mod line;
 mod terminal;
 mod poller;
-mod grid;
-mod board;
+mod sortable_table;
+mod server_table;
 
-pub use board::{Board, Found};
-pub use grid::{Column, Grid};
 pub use keys::Key;
 pub use line::Line;
 pub use poller::Poller;
+pub use server_table::{Board, Found};
+pub use sortable_table::{Column, Grid};
 pub use terminal::{Screen, Size};

@@ -14,7 +14,7 @@ use crate::effect::Effect;
 use crate::event::SaslStep;
 use crate::ids::ConnId;
 use crate::refusal::Cause;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::session::auth::{Verdict, authenticate, of_user};
 

@@ -20,7 +20,7 @@ use crate::effect::Effect;
 use crate::ids::{Client, ConnId};
 use crate::pending::Request;
 use crate::refusal::Cause;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::session::auth::same;
 use crate::session::table::ENDING_TIMEOUT_MS;

@@ -16,7 +16,7 @@ use crate::conn::{Conn, Phase, SessionScope};
 use crate::effect::Effect;
 use crate::ids::ConnId;
 use crate::refusal::Cause;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::zab::extension::HUNG_MS;
 

@@ -25,7 +25,7 @@ use crate::effect::{Effect, Level};
 use crate::ids::{Client, ConnId};
 use crate::log_events::{CLIENTS_HELD, CLIENTS_RELEASED};
 use crate::pending::Request;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::{Pipeline, Write};
 use crate::txn::TxnHeader;
 

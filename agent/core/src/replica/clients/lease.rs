@@ -20,7 +20,7 @@ use super::table::Conns;
 use crate::bugs::{self, Bug};
 use crate::conn::Conn;
 use crate::ids::Client;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::zab::extension::HUNG_MS;
 

@@ -8,7 +8,7 @@ use super::request::Frame;
 use super::upstream::ServerContext;
 use crate::conn::{Phase, Waiting};
 use crate::ids::ConnId;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::tree::DataTree;
 

@@ -11,7 +11,7 @@ use crate::conn::{Phase, SessionScope};
 use crate::effect::Level;
 use crate::ids::{ConnId, PeerId};
 use crate::log_events::SESSION_EXPIRED;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::request::ephemeral::creates_ephemeral;
 use crate::session::SessionTable;

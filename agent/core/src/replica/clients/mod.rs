@@ -23,14 +23,14 @@ mod lease;
 mod delay;
 mod stalls;
 mod hold;
-mod kept;
+mod handover;
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
 use zk_wire::Zxid;
 
-use super::cx::Cx;
+use super::context::Cx;
 use super::pipeline::Pipeline;
 use crate::config::Config;
 use crate::conn::{Conn, Phase};

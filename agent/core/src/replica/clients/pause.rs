@@ -9,7 +9,7 @@
 use super::Clients;
 use crate::effect::Effect;
 use crate::ids::ConnId;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::Pipeline;
 
 /// A reason for a connection to stay paused.

@@ -14,7 +14,7 @@ use crate::conn::{Conn, Handshake, Phase, SessionScope, Waiting, letters};
 use crate::effect::Effect;
 use crate::ids::ConnId;
 use crate::refusal::Cause;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::request::estimate::Estimate;
 use crate::request::read::{Read, Refused};

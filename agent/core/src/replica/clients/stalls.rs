@@ -9,7 +9,7 @@ use super::Clients;
 use super::lease::trust_ms;
 use crate::bugs::{self, Bug};
 use crate::conn::{Handshake, Phase};
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::Pipeline;
 
 /// The interval between checks. The server is stalled if requests are waiting at two consecutive

@@ -13,7 +13,7 @@ use super::upstream::ServerContext;
 use crate::conn::SessionScope;
 use crate::ids::ConnId;
 use crate::refusal::Cause;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::Pipeline;
 
 /// A waiting request. It is dropped when its connection closes.

@@ -4,7 +4,7 @@ use zk_wire::{Code, Id, Zxid};
 
 use crate::ids::{Client, PeerId};
 use crate::pending::Request;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::{Duty, Pipeline, Sequencer};
 use crate::txn::TxnHeader;
 

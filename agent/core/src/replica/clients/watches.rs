@@ -7,7 +7,7 @@ use zk_wire::{Zxid, path, perms};
 use super::Clients;
 use crate::conn::Phase;
 use crate::effect::Effect;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::{Change, Watchers};
 use crate::request::read::put_event;
 use crate::session::auth::permitted;

@@ -15,7 +15,7 @@ use crate::config::PeerNames;
 use crate::effect::Level;
 use crate::ids::PeerId;
 use crate::members::{Known, Sid, is_named};
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::rate_limit::LogRateLimit;
 use crate::zab::links;
 

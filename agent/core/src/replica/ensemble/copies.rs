@@ -6,7 +6,7 @@
 
 use zk_wire::Zxid;
 
-use super::host::{Host, RoleResult, leave};
+use super::context::{Host, RoleResult, leave};
 use super::peers::Peers;
 use super::probes::TAKEOVER_MS;
 use crate::bugs::{self, Bug};

@@ -5,14 +5,14 @@
 //! [`host::RoleExit`]. See `agent/core/README.md` for the design.
 
 mod report;
-mod apache;
+mod zookeeper_peers;
 mod certificates;
 mod probes;
 mod voting;
 mod membership;
-mod custody;
+mod provenance;
 pub mod peers;
-mod host;
+mod context;
 mod copies;
 mod leader;
 mod learner;
@@ -21,17 +21,17 @@ mod role;
 use crate::bugs::{self, Bug};
 use crate::config::{Config, EnsembleConfig};
 use crate::event::Event;
-use crate::history::History;
 use crate::ids::Epochs;
+use crate::leader_command::Answer;
 use crate::members::Known;
-use crate::order::Answer;
 use crate::provenance::Repair;
 use crate::replica::clients::{Clients, Upstream};
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::{Duty, Pipeline};
 use crate::time::Now;
+use crate::txn_cache::History;
 
-use host::Host;
+use context::Host;
 use leader::Leading;
 pub use leader::LeadingStatus;
 use learner::Following;

@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::apache::{Kinds, Suspect};
 use super::certificates::Certificates;
-use super::custody::Custody;
 use super::membership::Membership;
+use super::provenance::Custody;
 use super::report::PeerPorts;
 use super::voting::Voting;
+use super::zookeeper_peers::{Kinds, Suspect};
 use crate::bugs::{self, Bug};
 use crate::config::{Config, EnsembleConfig};
 use crate::effect::{Effect, Level};
-use crate::history::History;
 use crate::ids::{Cluster, Epochs, PeerId, Port};
+use crate::leader_command::Answer;
 use crate::members::{Electorate, Known, Sid};
-use crate::order::Answer;
 use crate::provenance::Lineage;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::rate_limit::LogRateLimit;
 use crate::time::Now;
+use crate::txn_cache::History;
 use crate::zab::epoch;
 use crate::zab::notification::Trailer;
 

@@ -6,7 +6,7 @@
 
 use zk_wire::Zxid;
 
-use super::host::{Host, Leave, RoleResult, leave};
+use super::context::{Host, Leave, RoleResult, leave};
 use super::leader::Leader;
 use super::learner::Learner;
 use super::peers::Peers;
@@ -15,9 +15,9 @@ use crate::config::EmptyDisk;
 use crate::effect::{Effect, Level};
 use crate::event::Event;
 use crate::ids::{PeerId, Port};
+use crate::leader_command::Order;
 use crate::log_events::{ELECTED, HANDING_OVER, LOOKING};
 use crate::members::{Members, Sid};
-use crate::order::Order;
 use crate::replica::clients::Contact;
 use crate::replica::clients::forwarded::Forwarded;
 use crate::replica::pipeline::Pipeline;

@@ -10,7 +10,7 @@ use crate::ids::Port;
 use crate::log_events::WAITING_FOR_VOTERS;
 use crate::members::{Known, Members, Sid};
 use crate::provenance::ServerProcess;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::time::Now;
 use crate::zab::election::{Election, ElectionAction, State, Vote};
 use crate::zab::links::{LinkAction, Links};

@@ -9,7 +9,7 @@ use zk_wire::{Op, Zxid};
 
 use super::Pipeline;
 use crate::config::Config;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 
 /// When the disk is this far behind, further transactions wait for it.
 const AHEAD_BYTES_MAX: usize = 8 << 20;

@@ -13,7 +13,7 @@ use crate::effect::{Effect, Level};
 use crate::load::replay;
 use crate::log_events::DIGEST_MISMATCH;
 use crate::pending::{Pending, Request};
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::session::table::{ENDING_TIMEOUT_MS, Session};
 use crate::tree::{DataTree, Warmer};
 use crate::txn::{Body, Txn, TxnHeader};

@@ -7,7 +7,7 @@
 mod sequencer;
 mod authors;
 mod write;
-mod ending;
+mod session_close;
 mod ahead;
 mod apply;
 mod snapshots;
@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zk_wire::header::RequestHeader;
 use zk_wire::{Op, Zxid};
 
-use super::cx::Cx;
+use super::context::Cx;
 use super::rate_limit::LogRateLimit;
 use crate::config::Config;
 use crate::effect::{Effect, Level};
@@ -75,7 +75,7 @@ pub struct Pipeline {
     /// leaders.
     compare_from: Zxid,
     authors: authors::Authors,
-    ending: ending::Ending,
+    ending: session_close::Ending,
     snapshots: snapshots::Snapshots,
     reaper: reaper::Reaper,
 }
@@ -121,7 +121,7 @@ impl Pipeline {
             comparison: Comparison::default(),
             compare_from: Zxid::ZERO,
             authors: authors::Authors::default(),
-            ending: ending::Ending::default(),
+            ending: session_close::Ending::default(),
             snapshots: snapshots::Snapshots::new(config, replayed),
             reaper: reaper::Reaper::default(),
         }
@@ -288,7 +288,7 @@ impl Pipeline {
         self.sessions.disown();
         self.closed_early.clear();
         self.snapshots.waits_for_log = false;
-        self.ending = ending::Ending::default();
+        self.ending = session_close::Ending::default();
     }
 
     /// Replaces the tree and the sessions, and discards all pending transactions.

@@ -7,7 +7,7 @@ use zk_wire::Op;
 use super::Pipeline;
 use super::sequencer::Sequencer;
 use super::write::{Prepared, Write};
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::request::prepare::is_due;
 use crate::time::Now;
 use crate::tree::Kind;

@@ -8,7 +8,7 @@ use zk_wire::{Code, Zxid};
 
 use crate::config::Config;
 use crate::members::Members;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 
 /// The server's role in creating and applying transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

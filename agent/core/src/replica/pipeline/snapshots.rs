@@ -9,7 +9,7 @@ use crate::effect::{Effect, Level};
 use crate::hash::Rng;
 use crate::ids::PeerId;
 use crate::log_events::SNAPSHOT_TAKEN;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::time::Now;
 
 /// The bounds of the exponential backoff after a failed snapshot. The first delay is short because

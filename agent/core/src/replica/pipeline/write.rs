@@ -20,7 +20,7 @@ use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
 use crate::log_events::SOFT_QUOTA;
 use crate::pending::Request;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::request::prepare::Preparer;
 use crate::session::auth::Permits;
 use crate::session::table::Session;

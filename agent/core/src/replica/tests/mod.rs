@@ -1,7 +1,7 @@
 //! Scripted tests of the whole replica. Randomized tests use the simulator in `tests/`.
 
 mod standalone;
-mod guest;
+mod extra_client;
 mod testbed;
 mod auth;
 mod bad_peers;

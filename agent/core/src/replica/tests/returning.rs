@@ -7,7 +7,7 @@ use zk_wire::connect::{ConnectRequest, session_password};
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Writer};
 
-use super::guest::Guest;
+use super::extra_client::Guest;
 use super::testbed::Testbed;
 use crate::ids::ConnId;
 use crate::members::Sid;

@@ -10,15 +10,15 @@ use zk_wire::jute::Reader;
 use zk_wire::request::{ReconfigRequest, encode_create};
 use zk_wire::{Acl, Code, Op, Zxid, frame};
 
-use super::guest::Guest;
+use super::extra_client::Guest;
 use crate::config::{Config, EmptyDisk, EnsembleConfig};
 use crate::effect::{Effect, Effects};
 use crate::event::Event;
-use crate::history::LogPiece;
 use crate::ids::{ConnId, Epochs, PeerId, Port};
 use crate::load::{Loader, Recovered};
 use crate::members::{Members, Sid};
 use crate::replica::ensemble::peers::Peers;
+use crate::txn_cache::LogPiece;
 use crate::{Now, Replica};
 
 const CONN: ConnId = ConnId(0);

@@ -10,8 +10,8 @@ use crate::effect::Effect;
 use crate::ids::PeerId;
 use crate::members::{Electorate, Known, Sid};
 use crate::replica::clients::ServerContext;
-use crate::replica::cx::Cx;
-use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, refuse};
+use crate::replica::context::Cx;
+use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, refuse};
 use crate::zab::packet::{self, kind};
 
 /// The state that determines when the leader commits next.

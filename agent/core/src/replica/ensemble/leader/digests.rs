@@ -11,7 +11,7 @@ use zk_wire::Zxid;
 use super::{Follower, Leader};
 use crate::bugs::{self, Bug};
 use crate::ids::PeerId;
-use crate::replica::ensemble::host::{Host, RoleResult};
+use crate::replica::ensemble::context::{Host, RoleResult};
 use crate::zab::extension;
 use crate::zab::message::{Comparison, Message};
 

@@ -8,15 +8,15 @@ use std::collections::BTreeSet;
 use zk_wire::Zxid;
 use zk_wire::jute::Reader;
 
-use super::admit::EnsembleIdState;
-use super::follower::Stage;
+use super::admission::EnsembleIdState;
+use super::learner_handler::Stage;
 use super::{Leader, Phase};
 use crate::bugs::{self, Bug};
 use crate::effect::Level;
 use crate::ids::PeerId;
 use crate::log_events::LEADING;
 use crate::members::{Electorate, Known, Sid};
-use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
+use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::zab::epoch::{first_zxid, is_credible};
 use crate::zab::extension;
 use crate::zab::message::read_claim;

@@ -11,7 +11,7 @@ use crate::ids::PeerId;
 use crate::log_events::QUORUM_WAS_EMPTY;
 use crate::members::Sid;
 use crate::provenance::{Branch, Claim, Found, Lineage, Position, Verdict};
-use crate::replica::ensemble::host::{Host, PacketResult, refuse};
+use crate::replica::ensemble::context::{Host, PacketResult, refuse};
 use crate::txn::Txn;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;

@@ -6,16 +6,16 @@
 //!
 //! Each submodule implements one feature and owns that feature's state.
 
-mod follower;
+mod learner_handler;
 mod pings;
-mod admit;
+mod admission;
 mod lineage;
 mod discovery;
-mod bring_up;
-mod from_log;
+mod synchronize;
+mod sync_from_log;
 mod broadcast;
 mod reconfig;
-mod orders;
+mod commands;
 mod digests;
 mod requests;
 mod resumes;
@@ -26,20 +26,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::Zxid;
 
-use super::host::{Host, PacketResult, RoleResult, Stop, refuse};
+use super::context::{Host, PacketResult, RoleResult, Stop, refuse};
 use super::membership;
 use super::peers::{Limits, Peers};
 use super::report::{LearnerStatus, ZabPhase};
 use crate::event::Event;
 use crate::ids::PeerId;
-use crate::measures::Queued;
 use crate::members::Sid;
+use crate::metrics::Queued;
 use crate::provenance::{ServerProcess, Verdict};
 use crate::replica::pipeline::Pipeline;
 use crate::zab::message::Message;
 use crate::zab::packet::{Packet, kind};
 
-use follower::Stage;
+use learner_handler::Stage;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
@@ -108,10 +108,10 @@ pub struct Follower {
     lag: Option<(Zxid, i64)>,
     /// Metrics about the packets that are waiting to be sent to the learner.
     queued: Queued,
-    traffic: follower::LearnerTraffic,
+    traffic: learner_handler::LearnerTraffic,
     pings: pings::PingState,
-    ensemble_id: admit::EnsembleIdState,
-    file: orders::ReportedFile,
+    ensemble_id: admission::EnsembleIdState,
+    file: commands::ReportedFile,
     digest: digests::DigestCheck,
     resumes: resumes::ResumeState,
 }
@@ -132,10 +132,10 @@ impl Follower {
             acked: Zxid::NONE,
             lag: None,
             queued: Queued::default(),
-            traffic: follower::LearnerTraffic::default(),
+            traffic: learner_handler::LearnerTraffic::default(),
             pings: pings::PingState::new(deadline_tick, now_ms),
-            ensemble_id: admit::EnsembleIdState::new(None),
-            file: orders::ReportedFile::default(),
+            ensemble_id: admission::EnsembleIdState::new(None),
+            file: commands::ReportedFile::default(),
             digest: digests::DigestCheck::default(),
             resumes: resumes::ResumeState::default(),
         }
@@ -382,7 +382,7 @@ impl Leader {
         match message {
             Message::File(text, has_edit) => {
                 let members = membership::parse(text.as_bytes())?;
-                self.follower(peer).file = orders::ReportedFile::new(members, has_edit);
+                self.follower(peer).file = commands::ReportedFile::new(members, has_edit);
             }
             Message::Order(number, order) => self.on_order(host, &order, |host, answer| {
                 host.cx.send_message(peer, &Message::Answer(number, answer));

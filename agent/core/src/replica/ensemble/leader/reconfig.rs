@@ -10,7 +10,7 @@ use super::{Follower, Leader, Leading};
 use crate::bugs::{self, Bug};
 use crate::config::Config;
 use crate::members::{Known, Members, Sid};
-use crate::replica::ensemble::host::{Host, RoleResult, leave_routinely};
+use crate::replica::ensemble::context::{Host, RoleResult, leave_routinely};
 use crate::request::reconfig;
 
 impl Leader {

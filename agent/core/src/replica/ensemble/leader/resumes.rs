@@ -12,7 +12,7 @@ use super::{Follower, Leader, Leading};
 use crate::ids::PeerId;
 use crate::members::Sid;
 use crate::replica::clients::Contact;
-use crate::replica::ensemble::host::Host;
+use crate::replica::ensemble::context::Host;
 use crate::replica::ensemble::peers::Peers;
 use crate::zab::extension;
 use crate::zab::message::Message;

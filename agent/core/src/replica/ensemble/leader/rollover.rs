@@ -14,14 +14,14 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::follower::Stage;
+use super::learner_handler::Stage;
 use super::lineage::lineage_with;
 use super::{Follower, Leader};
 use crate::effect::{Effect, Level};
 use crate::ids::PeerId;
 use crate::log_events::LEADING;
 use crate::members::Sid;
-use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave, refuse};
+use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, leave, refuse};
 use crate::replica::pipeline::Pipeline;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension;

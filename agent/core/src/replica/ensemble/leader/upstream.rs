@@ -6,7 +6,7 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
-use super::follower::Stage;
+use super::learner_handler::Stage;
 use super::requests::SyncFrom;
 use super::{Follower, Leading};
 use crate::config::Config;
@@ -14,8 +14,8 @@ use crate::ids::{Client, PeerId};
 use crate::members::Members;
 use crate::pending::Request;
 use crate::replica::clients::Upstream;
-use crate::replica::cx::Cx;
-use crate::replica::ensemble::apache;
+use crate::replica::context::Cx;
+use crate::replica::ensemble::zookeeper_peers;
 use crate::replica::pipeline::{Duty, Pipeline, Sequencer};
 use crate::txn::TxnHeader;
 use crate::zab::extension;
@@ -64,7 +64,7 @@ impl Sequencer for Leading<'_> {
     }
 
     fn check_size(&mut self, cx: &mut Cx, body_bytes: usize) -> Option<Code> {
-        if !apache::is_too_large(body_bytes) {
+        if !zookeeper_peers::is_too_large(body_bytes) {
             return None;
         }
         let member = self.peers.apache_member()?;

@@ -7,7 +7,7 @@ use zk_wire::{Op, Writer, Zxid};
 use super::Learner;
 use super::proposal::{Proposal, next_leader};
 use crate::members::Sid;
-use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, leave_routinely, refuse};
+use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, leave_routinely, refuse};
 use crate::replica::ensemble::membership;
 use crate::txn::Body;
 use crate::zab::extension;

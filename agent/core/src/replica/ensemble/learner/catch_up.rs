@@ -10,12 +10,12 @@ use crate::effect::{Effect, Level};
 use crate::load::Loader;
 use crate::log_events::FOLLOWING;
 use crate::members::Members;
-use crate::replica::ensemble::host::{Host, PacketResult, RoleResult, Stop, leave, refuse};
+use crate::replica::ensemble::context::{Host, PacketResult, RoleResult, Stop, leave, refuse};
 use crate::replica::ensemble::membership;
 use crate::replica::ensemble::peers::Peers;
 use crate::zab::epoch::first_zxid;
 use crate::zab::packet::{Packet, kind};
-use crate::zab::stream::{Progress, Receiver};
+use crate::zab::snapshot_stream::{Progress, Receiver};
 
 /// The maximum size of the buffered proposals, beyond which the learner disconnects. It exceeds the
 /// amount that a leader caches for a learner and sends at once.

@@ -7,7 +7,7 @@ use crate::effect::Effect;
 use crate::ids::Port;
 use crate::members::Sid;
 use crate::provenance::{Claim, Verdict};
-use crate::replica::ensemble::host::{
+use crate::replica::ensemble::context::{
     Host, PacketResult, RoleResult, duplicate_id, leave, leave_routinely, refuse,
 };
 use crate::replica::ensemble::peers::Peers;

@@ -4,7 +4,7 @@ use zk_wire::Zxid;
 
 use super::Learner;
 use crate::bugs::{self, Bug};
-use crate::replica::ensemble::host::{Host, PacketResult, leave, leave_routinely, refuse};
+use crate::replica::ensemble::context::{Host, PacketResult, leave, leave_routinely, refuse};
 use crate::zab::message::Message;
 
 /// The progress of a repaired server in catching up with its leader.

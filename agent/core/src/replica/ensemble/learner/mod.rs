@@ -18,7 +18,7 @@ mod rollover;
 
 use zk_wire::Zxid;
 
-use super::host::{Host, PacketResult, RoleResult, Stop, leave, refuse};
+use super::context::{Host, PacketResult, RoleResult, Stop, leave, refuse};
 use super::peers::{Limits, Peers};
 use super::report::ZabPhase;
 use crate::event::Event;
@@ -28,7 +28,7 @@ use crate::replica::clients::ServerContext;
 use crate::zab::extension;
 use crate::zab::message::Terms;
 use crate::zab::packet::{Packet, kind};
-use crate::zab::stream::Receiver;
+use crate::zab::snapshot_stream::Receiver;
 
 use rollover::Rollover;
 

@@ -3,7 +3,7 @@
 use zk_wire::Zxid;
 
 use crate::members::Sid;
-use crate::replica::ensemble::host::{PacketResult, Stop, refuse};
+use crate::replica::ensemble::context::{PacketResult, Stop, refuse};
 use crate::txn::{Body, Txn};
 use crate::zab::packet::{Packet, kind};
 

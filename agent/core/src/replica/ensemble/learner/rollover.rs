@@ -4,7 +4,7 @@ use super::discovery::terms_of;
 use super::{Learner, Phase};
 use crate::effect::Level;
 use crate::log_events::FOLLOWING;
-use crate::replica::ensemble::host::{Host, PacketResult, refuse};
+use crate::replica::ensemble::context::{Host, PacketResult, refuse};
 use crate::zab::packet::{Packet, kind};
 
 /// A learner's current step in a rollover. Each variant contains the next epoch.

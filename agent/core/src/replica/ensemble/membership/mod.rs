@@ -18,7 +18,7 @@ use crate::bugs::{self, Bug};
 use crate::effect::{Effect, Level};
 use crate::log_events::CONFIGURATION_IN_FORCE;
 use crate::members::{Known, Member, Members, Sid};
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::pipeline::Pipeline;
 use crate::request::prepare::CONFIG_PATH;
 use crate::time::Now;

@@ -16,7 +16,7 @@ use crate::effect::Effect;
 use crate::ids::Epochs;
 use crate::members::{Known, Member, Members, Sid};
 use crate::provenance::StoredList;
-use crate::replica::cx::Cx;
+use crate::replica::context::Cx;
 use crate::replica::ensemble::voting::Voting;
 use crate::request::reconfig::is_special;
 

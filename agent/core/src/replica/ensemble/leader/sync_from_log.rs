@@ -1,0 +1,120 @@
+//! Synchronizes a learner from the log on disk when it is too far behind for the in-memory cache.
+//!
+//! The shell reads the log in chunks, each after the previous chunk has been written to the socket.
+//! The first chunk shows whether the learner's log is a prefix of the leader's. If the log is
+//! missing or unreadable, the learner receives a snapshot instead.
+
+use zk_wire::Zxid;
+
+use super::Leader;
+use super::learner_handler::Stage;
+use crate::effect::{Effect, Level};
+use crate::ids::PeerId;
+use crate::replica::ensemble::context::Host;
+use crate::txn_cache::LogPiece;
+use crate::zab::packet::{self, kind};
+
+/// The number of transaction bytes to read in one chunk.
+const CHUNK_BYTES: usize = 256 << 10;
+/// The size of a znode in a transferred snapshot, excluding its path and data.
+const ZNODE_BYTES: u64 = 76;
+/// The log size, as a multiple of the cache size, below which the log is always preferred to a
+/// snapshot. A learner that receives a snapshot has to disconnect its clients.
+const SHORT_LOG_FACTOR: u64 = 5;
+
+impl Leader {
+    /// Asks the shell to read the chunk of the log that follows a learner's position.
+    pub(super) fn read_log(&mut self, host: &mut Host, peer: PeerId, stage: Stage) {
+        let after = self.learners[&peer].position;
+        let through = host.pipeline.applied().min(host.pipeline.durable());
+        self.move_to(host.peers, peer, stage, after);
+        host.cx.push(Effect::ReadLog { peer, after, through, bytes_max: CHUNK_BYTES });
+    }
+
+    pub(super) fn on_log_read(
+        &mut self,
+        host: &mut Host,
+        peer: PeerId,
+        after: Zxid,
+        chunk: Option<&LogPiece>,
+    ) {
+        let Some(learner) = self.learners.get(&peer).filter(|learner| learner.position == after)
+        else {
+            return;
+        };
+        let chunk = chunk.and_then(|chunk| Some((chunk, chunk.txns().next()?.0)));
+        match (learner.stage, chunk) {
+            (Stage::ReadingFirst, _) => self.on_first_chunk(host, peer, after, chunk),
+            (Stage::ReadingNext, Some((chunk, first))) if follows_directly(chunk, first, after) => {
+                self.send_chunk(host, peer, chunk);
+            }
+            (Stage::ReadingNext, _) => {
+                self.unreadable = self.unreadable.max(after);
+                self.drop_learner(host, peer, "the rest of the log cannot be read");
+            }
+            _ => {}
+        }
+    }
+
+    /// Chooses the synchronization method. `chunk` is paired with the zxid of its first
+    /// transaction.
+    fn on_first_chunk(
+        &mut self,
+        host: &mut Host,
+        peer: PeerId,
+        after: Zxid,
+        chunk: Option<(&LogPiece, Zxid)>,
+    ) {
+        let target = self.top(host.pipeline);
+        let sid = self.learners[&peer].sid;
+        let chunk = chunk.filter(|(chunk, _)| is_worth_sending(host, chunk));
+        let method = chunk.and_then(|(chunk, first)| match chunk.before? {
+            // The first zxid of an epoch never appears in a log.
+            before if before == after || after.counter() == 0 => {
+                Some((chunk, "DIFF", kind::DIFF, target))
+            }
+            before if first.epoch() == after.epoch() => Some((chunk, "TRUNC", kind::TRUNC, before)),
+            _ => None,
+        });
+        let Some((chunk, method_name, kind, zxid)) = method else {
+            self.follower(peer).stage = Stage::LogUseless;
+            self.bring_up(host, peer);
+            return;
+        };
+
+        let line = format!(
+            "ensemble: syncing server={sid} by={method_name} from={after} to={target} log=disk"
+        );
+        host.cx.log(Level::Info, line);
+        host.cx.measures.counts.diffs += 1;
+        host.cx.send_packet(peer, kind, zxid, None);
+        self.send_chunk(host, peer, chunk);
+    }
+
+    fn send_chunk(&mut self, host: &mut Host, peer: PeerId, chunk: &LogPiece) {
+        let (last, _) = chunk.txns().last().expect("empty chunks are never sent");
+        host.cx.send_peer(peer, |out| {
+            for (zxid, txn) in chunk.txns() {
+                packet::put_committed(zxid, txn, out);
+            }
+        });
+        self.move_to(host.peers, peer, Stage::SendingPiece, last);
+    }
+}
+
+/// Returns whether the rest of the log is small enough to send, either in absolute terms or
+/// relative to a snapshot (`snapshotSizeFactor`).
+fn is_worth_sending(host: &Host, chunk: &LogPiece) -> bool {
+    let tree = host.pipeline.tree();
+    let database_bytes = tree.content_bytes() + tree.len() as u64 * ZNODE_BYTES;
+    let permille = host.cx.config.log_sync_permille.map(u64::from);
+    let is_short = chunk.bytes_above < SHORT_LOG_FACTOR * host.cx.config.history_bytes_max as u64;
+    permille.is_some_and(|permille| {
+        is_short || permille == 0 || chunk.bytes_above <= database_bytes / 1000 * permille
+    })
+}
+
+/// Returns whether a chunk that begins with the transaction `first` directly follows `after`.
+fn follows_directly(chunk: &LogPiece, first: Zxid, after: Zxid) -> bool {
+    chunk.before == Some(after) || (after.counter() == 0 && first.0 == after.0 + 1)
+}

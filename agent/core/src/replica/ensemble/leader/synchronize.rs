@@ -1,0 +1,310 @@
+//! Synchronizes a learner with the leader's history, using DIFF, TRUNC or SNAP.
+//!
+//! ```text
+//! Connected --its id--> Introduced --LEADERINFO--> EpochSent --ACKEPOCH--> Promised
+//!                                                                             |
+//!      +------------------------------+---------------------------------------+
+//!      | memory has what it lacks     | the log may have it                   | otherwise
+//!      | DIFF or TRUNC                v                                       v SNAP
+//!      |                        ReadingFirst ------> LogUseless ------> SendingDatabase
+//!      |                              | DIFF or TRUNC                         |
+//!      |                              v                                       |
+//!      |       ReadingNext <---> SendingPiece <-------------------------------+
+//!      |                              | memory has the rest
+//!      v                              v
+//!      +---- the rest, NEWLEADER ---> Offered --ACK--> Synced --UPTODATE--> Serving
+//! ```
+//!
+//! A learner waits in `Promised` or `LogUseless` while the tree's snapshot cursor is in use.
+
+use zk_wire::Zxid;
+
+use super::learner_handler::Stage;
+use super::{Leader, Phase};
+use crate::bugs::{self, Bug};
+use crate::effect::Level;
+use crate::ids::PeerId;
+use crate::provenance::Verdict;
+use crate::replica::ensemble::context::Host;
+use crate::replica::ensemble::peers::Peers;
+use crate::replica::pipeline::Pipeline;
+use crate::zab::epoch::first_zxid;
+use crate::zab::extension;
+use crate::zab::packet::{self, kind};
+
+enum SyncMethod {
+    /// The learner receives the transactions that follow its last one.
+    Diff,
+    /// The learner truncates its log to this zxid and receives the later transactions.
+    Trunc(Zxid),
+    /// The leader must read its log from disk to choose a method.
+    Log,
+    Snap,
+}
+
+fn truncate_to(zxid: Zxid) -> SyncMethod {
+    if bugs::on(Bug::TailKept) { SyncMethod::Diff } else { SyncMethod::Trunc(zxid) }
+}
+
+/// Returns the zxid from which synchronization continues after a snapshot that ends at `last`. This
+/// is `last` itself unless a planted bug is enabled.
+fn after_database(last: Zxid, target: Zxid) -> Zxid {
+    if bugs::on(Bug::Zk3104) {
+        target
+    } else if bugs::on(Bug::TxnTwice) && last.counter() > 1 {
+        Zxid(last.0 - 1)
+    } else {
+        last
+    }
+}
+
+impl Leader {
+    /// Returns the zxid to which learners are currently synchronized.
+    ///
+    /// This includes committed transactions that have not reached the leader's own disk, because no
+    /// learner may truncate them.
+    pub(super) fn top(&self, pipeline: &Pipeline) -> Zxid {
+        if !self.serves() {
+            pipeline.logged()
+        } else if bugs::on(Bug::CommittedCutOff) {
+            pipeline.applied()
+        } else {
+            pipeline.committed()
+        }
+    }
+
+    fn choose_sync_method(&self, host: &Host, peer: PeerId) -> SyncMethod {
+        let learner = &self.learners[&peer];
+        let history = &host.peers.history;
+        let position = learner.position;
+        let target = self.top(host.pipeline);
+        let begins_epoch = position.counter() == 0;
+        if learner.verdict != Verdict::Continues {
+            return SyncMethod::Snap;
+        }
+        if position >= target {
+            return if position == target || begins_epoch {
+                SyncMethod::Diff
+            } else {
+                truncate_to(target)
+            };
+        }
+        if position < history.before() {
+            let may_read = host.cx.config.log_sync_permille.is_some()
+                && learner.stage != Stage::LogUseless
+                && position > Zxid::ZERO.max(self.unreadable);
+            return if may_read { SyncMethod::Log } else { SyncMethod::Snap };
+        }
+
+        let unapplied = host.pipeline.pending().zxids().take_while(|zxid| *zxid <= target);
+        let before = unapplied.clone().filter(|zxid| *zxid <= position).last();
+        let before = before.or(history.at_or_below(position));
+        if before == Some(position) || begins_epoch {
+            return SyncMethod::Diff;
+        }
+
+        let mut later = history.after(position).map(|(zxid, _)| zxid).chain(unapplied);
+        let next = later.find(|zxid| *zxid > position);
+        match before {
+            // If there is no later transaction, the learner's extra transactions are all at the end
+            // of its last epoch.
+            Some(before) if next.unwrap_or(before).epoch() == position.epoch() => {
+                truncate_to(before)
+            }
+            _ => SyncMethod::Snap,
+        }
+    }
+
+    pub(super) fn bring_up_waiting(&mut self, host: &mut Host) {
+        if self.phase >= Phase::Synchronizing {
+            for peer in self
+                .peers_where(|learner| matches!(learner.stage, Stage::Promised | Stage::LogUseless))
+            {
+                self.bring_up(host, peer);
+            }
+        }
+    }
+
+    pub(super) fn bring_up(&mut self, host: &mut Host, peer: PeerId) {
+        if self.rollover.is_some() {
+            return;
+        }
+        let target = self.top(host.pipeline);
+        let learner = &self.learners[&peer];
+        let sid = learner.sid;
+        let position = learner.position;
+        let (kind, zxid, from, method_name) = match self.choose_sync_method(host, peer) {
+            SyncMethod::Diff => (kind::DIFF, target.max(position), position, "DIFF"),
+            SyncMethod::Trunc(to) => (kind::TRUNC, to, to, "TRUNC"),
+            SyncMethod::Log => {
+                self.read_log(host, peer, Stage::ReadingFirst);
+                return;
+            }
+            SyncMethod::Snap => {
+                self.send_database(host, peer);
+                return;
+            }
+        };
+
+        let line =
+            format!("ensemble: syncing server={sid} by={method_name} from={position} to={target}");
+        host.cx.log(Level::Info, line);
+        host.cx.measures.counts.diffs += 1;
+        host.cx.send_packet(peer, kind, zxid, None);
+        self.offer(host, peer, from);
+    }
+
+    /// Sends the transactions after `from`, followed by NEWLEADER. They must all be in memory.
+    fn offer(&mut self, host: &mut Host, peer: PeerId, from: Zxid) {
+        let target = self.top(host.pipeline);
+        let cache_start = host.peers.history.before();
+        assert!(
+            from >= cache_start.min(target),
+            "{peer} needs transactions after {from}, but the cache begins after {cache_start}"
+        );
+        let was_database = self.learners[&peer].stage == Stage::SendingDatabase;
+        let from = if was_database { after_database(from, target) } else { from };
+
+        // A serving leader sends a proposed membership later, with its transaction after UPTODATE.
+        let known = host.peers.known();
+        let members = if self.serves() { &known.committed } else { known.newest() };
+        let members = if self.learners[&peer].supports(extension::PROVENANCE) {
+            members
+        } else {
+            &host.peers.members.disguised(members)
+        };
+
+        let txns =
+            txns_after(host.peers, host.pipeline, from).take_while(|(zxid, _)| *zxid <= target);
+        host.cx.send_peer(peer, |out| {
+            for (zxid, txn) in txns {
+                packet::put_committed(zxid, txn, out);
+            }
+            packet::put(
+                kind::NEWLEADER,
+                first_zxid(self.epoch),
+                Some(members.text.as_bytes()),
+                out,
+            );
+        });
+        self.move_to(host.peers, peer, Stage::Offered, target);
+    }
+
+    /// Starts sending a snapshot, unless the snapshot cursor is in use or some committed
+    /// transactions have not been applied yet.
+    ///
+    /// The snapshot replaces the learner's log, and the transactions after it may never arrive. It
+    /// must therefore contain everything that the learner has acknowledged.
+    fn send_database(&mut self, host: &mut Host, peer: PeerId) {
+        host.pipeline.end_export();
+        if host.pipeline.tree().snapshot_runs() {
+            return;
+        }
+        if !self.serves() && host.pipeline.is_all_durable() {
+            // The complete log is the history that this server will lead with, so it can be applied
+            // now, just as it would be at startup.
+            host.pipeline.commit(host.pipeline.logged());
+            self.apply(host);
+        }
+
+        let zxid = host.pipeline.applied();
+        let sid = self.learners[&peer].sid;
+        if zxid >= self.top(host.pipeline) {
+            host.cx.log(Level::Info, format!("ensemble: syncing server={sid} by=SNAP to={zxid}"));
+            host.cx.measures.counts.databases += 1;
+            host.cx.send_packet(peer, kind::SNAP, zxid, None);
+            host.pipeline.begin_sending(&mut host.cx, peer);
+            self.move_to(host.peers, peer, Stage::SendingDatabase, zxid);
+        }
+    }
+
+    /// Continues synchronization once all queued bytes have been written to a learner's socket.
+    pub(super) fn on_drained(&mut self, host: &mut Host, peer: PeerId) {
+        let Some(learner) = self.learners.get_mut(&peer) else { return };
+        let stage = learner.stage;
+        let queued = std::mem::take(&mut learner.queued);
+        host.cx.measures.add_drained(learner.sid, queued, host.cx.now.mono_ms);
+        if (Stage::ReadingFirst..Stage::Offered).contains(&stage) {
+            self.extend_time(host.peers.limits, peer);
+        }
+
+        if stage == Stage::SendingPiece {
+            self.send_rest(host, peer);
+        } else if stage == Stage::SendingDatabase && host.pipeline.send_slice(&mut host.cx, peer) {
+            // Transactions that were committed during the transfer may no longer be in memory.
+            self.send_rest(host, peer);
+            self.bring_up_waiting(host);
+        }
+    }
+
+    /// Sends the remaining transactions from memory if they are all cached, and otherwise from the
+    /// log.
+    fn send_rest(&mut self, host: &mut Host, peer: PeerId) {
+        let position = self.learners[&peer].position;
+        if position >= host.peers.history.before() {
+            self.offer(host, peer, position);
+        } else {
+            self.read_log(host, peer, Stage::ReadingNext);
+        }
+    }
+
+    pub(super) fn move_to(
+        &mut self,
+        peers: &mut Peers,
+        peer: PeerId,
+        stage: Stage,
+        position: Zxid,
+    ) {
+        let learner = self.follower(peer);
+        learner.stage = stage;
+        learner.position = position;
+        self.pin_history(peers);
+    }
+
+    /// Prevents the cache from evicting the transactions that synchronizing learners still need.
+    pub(super) fn pin_history(&self, peers: &mut Peers) {
+        let stages = Stage::ReadingFirst..Stage::Serving;
+        let catching_up = self.learners.values().filter(|learner| stages.contains(&learner.stage));
+        peers.history.pin(catching_up.map(|learner| learner.position).min());
+    }
+
+    /// Sends UPTODATE, followed by the transactions that the learner has missed since NEWLEADER.
+    pub(super) fn let_serve(&mut self, host: &mut Host, peer: PeerId) {
+        let learner = &self.learners[&peer];
+        let sid = learner.sid;
+        let observer = learner.observer;
+        let position = learner.position;
+        if position < host.peers.history.before() {
+            self.drop_learner(host, peer, "the learner took too long to catch up");
+            return;
+        }
+
+        let txns = txns_after(host.peers, host.pipeline, position);
+        let committed = host.pipeline.committed();
+        host.cx.send_peer(peer, |out| {
+            packet::put(kind::UPTODATE, Zxid::NONE, None, out);
+            for (zxid, txn) in txns {
+                match (observer, zxid <= committed) {
+                    (true, true) => packet::put_inform(zxid, txn, self.me, out),
+                    (true, false) => {}
+                    (false, true) => packet::put_both(zxid, txn, self.me, out),
+                    (false, false) => packet::put(kind::PROPOSAL, zxid, Some(txn), out),
+                }
+            }
+        });
+
+        let line =
+            format!("ensemble: serving server={sid} observer={observer} from={}", learner.acked);
+        host.cx.log(Level::Info, line);
+        self.move_to(host.peers, peer, Stage::Serving, position);
+    }
+}
+
+/// Returns the applied and pending transactions after `from`.
+fn txns_after<'a>(
+    peers: &'a Peers,
+    pipeline: &'a Pipeline,
+    from: Zxid,
+) -> impl Iterator<Item = (Zxid, &'a [u8])> {
+    peers.history.after(from).chain(pipeline.pending().txns().filter(move |(zxid, _)| *zxid > from))
+}

@@ -1,0 +1,289 @@
+//! Maintains a member's provenance record, and reports problems with its data to operators.
+
+use zk_wire::Zxid;
+
+use crate::bugs::{self, Bug};
+use crate::effect::{Effect, Level};
+use crate::log_events::{HISTORY_DIVERGED, REPAIR_BEGUN};
+use crate::members::Sid;
+use crate::provenance::{Claim, Lineage, Provenance, REPAIR_PAUSE_MS, Repair};
+use crate::replica::context::Cx;
+use crate::replica::pipeline::Pipeline;
+use crate::time::Now;
+
+/// The minimum interval between writes of the commit floor.
+const FLOOR_PAUSE_MS: i64 = 5_000;
+/// How long a warning about the data remains visible.
+const WARNING_MS: i64 = REPAIR_PAUSE_MS;
+
+#[derive(Debug)]
+pub struct Custody {
+    /// The record as it is on disk, except that its commit floor may be ahead of `saved_floor`.
+    provenance: Provenance,
+    saved_floor: Zxid,
+    floor_due_ms: i64,
+    /// The reason why this server's history prevents it from joining, or `None` while it is
+    /// serving.
+    diverged: Option<String>,
+    /// The member at whose address a recovered ensemble is running. While this is set, the server
+    /// neither leads nor follows.
+    replaced_by: Option<Sid>,
+    /// The latest warning and its expiry time.
+    warning: Option<(String, i64)>,
+}
+
+impl Custody {
+    pub fn new(provenance: Provenance) -> Custody {
+        let saved_floor = provenance.floor;
+        Custody {
+            provenance,
+            saved_floor,
+            floor_due_ms: 0,
+            diverged: None,
+            replaced_by: None,
+            warning: None,
+        }
+    }
+
+    pub fn lineage(&self) -> &Lineage {
+        &self.provenance.lineage
+    }
+
+    pub fn floor(&self) -> Zxid {
+        self.provenance.floor
+    }
+
+    /// Builds the description of this server's history that is sent to a leader. `epoch` is the
+    /// server's current epoch.
+    pub fn claim(&self, pipeline: &Pipeline, epoch: i64) -> Claim {
+        let lineage = self.lineage();
+        let end = pipeline.logged();
+        let written_standalone =
+            lineage.branch_of(end).is_some_and(|branch| branch.first.counter() != 0);
+        Claim {
+            floor: lineage.position(self.floor()),
+            last: lineage.position(lineage.txn_through(end)),
+            end: lineage.position(end),
+            tree: (pipeline.applied(), pipeline.tree().digest()),
+            was_standalone: written_standalone && end == self.floor() && epoch <= end.epoch(),
+            ..Claim::default()
+        }
+    }
+
+    fn save(&mut self, cx: &mut Cx, lazily: bool) {
+        self.saved_floor = self.floor();
+        cx.push(Effect::SaveProvenance { provenance: Box::new(self.provenance.clone()), lazily });
+    }
+
+    /// Stores a new lineage. The log must be a prefix of the history that the lineage describes.
+    pub fn set_lineage(&mut self, cx: &mut Cx, lineage: Lineage) {
+        if lineage != self.provenance.lineage {
+            self.provenance.set_lineage(lineage);
+            self.save(cx, false);
+        }
+    }
+
+    /// Drops the branches beyond `last` and the commit floor, because a later leader may not have
+    /// them.
+    pub fn keep_lineage_through(&mut self, cx: &mut Cx, last: Zxid) {
+        let mut lineage = self.lineage().clone();
+        lineage.keep_through(last.max(self.floor()));
+        self.set_lineage(cx, lineage);
+    }
+
+    /// Raises the commit floor after the state at `applied` has become visible to clients.
+    pub fn on_served(&mut self, applied: Zxid) {
+        if self.replaced_by.is_none() {
+            self.diverged = None;
+        }
+        let txn = self.lineage().txn_through(applied);
+        if txn.counter() != 0 {
+            self.provenance.floor = self.floor().max(txn);
+        }
+    }
+
+    pub fn save_floor_if_due(&mut self, cx: &mut Cx, has_stopped: bool) {
+        if self.floor() != self.saved_floor && (has_stopped || cx.now.mono_ms >= self.floor_due_ms)
+        {
+            self.floor_due_ms = cx.now.mono_ms + FLOOR_PAUSE_MS;
+            self.save(cx, true);
+        }
+    }
+
+    /// Reports that a leader lacks transactions that this server must not discard.
+    pub fn on_diverged(&mut self, cx: &mut Cx, leader: i64, last: Zxid) {
+        let floor = self.floor();
+        let last = last.max(self.floor());
+        let recovery = self.lineage().recovery();
+        let remedy = if recovery != Zxid::ZERO && recovery >= self.lineage().txn_through(last) {
+            "this server was just restored or recovered: to continue from its data, run `zkctl \
+             cluster init HOST... --set-aside` on the other members; to discard its data, run \
+             `zkctl cluster replace` here"
+        } else {
+            "to set its data aside, run `zkctl cluster replace` here; to continue from its data, \
+             stop the other members and run `zkctl cluster recover` here"
+        };
+        let reason = format!(
+            "this server has transactions through {last} (committed through at least {floor}), \
+             some of which are missing on the leader, server {leader}, so it keeps its files and \
+             does not join; {remedy}"
+        );
+        self.set_diverged(cx, reason);
+    }
+
+    /// Returns whether this server's history predates a recovery, and reports the problem if it
+    /// does.
+    ///
+    /// `last` is the server's last transaction, or the first zxid of its current epoch if that is
+    /// later.
+    pub fn predates(&mut self, cx: &mut Cx, last: Zxid, recovery: Zxid) -> bool {
+        let last = last.max(self.floor());
+        let predates = self.is_before(last, recovery);
+        if predates {
+            let reason = format!(
+                "the ensemble was recovered without this server, whose history ends at {last}, so \
+                 it keeps its files and does not join; to set the files aside, run `zkctl cluster \
+                 init` here with the new hosts, or `zkctl cluster join --set-aside` if this host \
+                 is not among them"
+            );
+            self.set_diverged(cx, reason);
+        }
+        predates
+    }
+
+    /// Returns whether a history that ends at `last` predates a recovery, without reporting
+    /// anything.
+    pub fn is_before(&self, last: Zxid, recovery: Zxid) -> bool {
+        let last = last.max(self.floor());
+        Zxid::ZERO < last && last < recovery
+    }
+
+    pub fn replaced_by(&self) -> Option<Sid> {
+        self.replaced_by
+    }
+
+    pub fn set_replaced_by(&mut self, cx: &mut Cx, recovered: Option<Sid>) {
+        self.replaced_by = recovered;
+        self.diverged = None;
+        if let Some(sid) = recovered {
+            let reason = format!(
+                "the ensemble was recovered without this server and now runs at the address of \
+                 server {sid}, so this server keeps its files and does not serve; to set the files \
+                 aside, run `zkctl cluster init` here with the new hosts, or `zkctl cluster join \
+                 --set-aside` if this host is not among them; if the recovery was a mistake, stop \
+                 the recovered servers and restart this one"
+            );
+            self.set_diverged(cx, reason);
+        }
+    }
+
+    /// Reports that this server was elected but lacks the reconfig that created its membership.
+    pub fn on_reconfig_missing(&mut self, cx: &mut Cx, reconfig: Zxid) {
+        let reason = format!(
+            "the membership was changed by transaction {reconfig}, which this server lacks, so it \
+             does not lead; start a voter that has it, or run `zkctl cluster recover` on the \
+             server with the newest data"
+        );
+        self.set_diverged(cx, reason);
+    }
+
+    fn set_diverged(&mut self, cx: &mut Cx, reason: String) {
+        if self.diverged.as_ref() != Some(&reason) {
+            cx.log(Level::Error, format!("{HISTORY_DIVERGED} reason=\"{reason}\""));
+        }
+        self.diverged = Some(reason);
+    }
+
+    pub fn diverged(&self) -> Option<&str> {
+        self.diverged.as_deref()
+    }
+
+    /// Resets the provenance after a leader's snapshot has replaced files that may contain a
+    /// different history.
+    pub fn on_set_aside(&mut self, cx: &mut Cx) {
+        self.provenance.set_lineage(Lineage::default());
+        self.provenance.floor = Zxid::ZERO;
+        self.save(cx, false);
+        let text = "this server's previous data may have diverged from the leader's; it has been \
+                    moved to a damaged-* subdirectory of the data directory";
+        self.warn(cx, "history: set_aside", text.to_owned());
+    }
+
+    pub fn warn(&mut self, cx: &mut Cx, event: &str, text: String) {
+        cx.log(Level::Warn, format!("{event} reason=\"{text}\""));
+        self.warning = Some((text, cx.now.mono_ms + WARNING_MS));
+    }
+
+    pub fn warnings(&self, now: Now) -> impl Iterator<Item = String> {
+        let mut warnings = Vec::new();
+        if let Some((text, until_ms)) = &self.warning
+            && now.mono_ms < *until_ms
+        {
+            warnings.push(text.clone());
+        }
+        if self.repair().is_none() && self.provenance.was_repaired_lately(now.wall_ms) {
+            warnings.push(String::from(
+                "this server has repaired itself within the last 24 hours and has kept its old \
+                 files in a damaged-* subdirectory of the data directory; check its disk and \
+                 memory",
+            ));
+        }
+        warnings.into_iter()
+    }
+
+    pub fn repair(&self) -> Option<Repair> {
+        self.provenance.repair
+    }
+
+    /// Returns whether this server must neither vote nor lead, because it may have lost
+    /// transactions that it acknowledged.
+    pub fn abstains(&self) -> bool {
+        self.repair().is_some() && !bugs::on(Bug::VoteInRepair)
+    }
+
+    pub fn may_serve_readers(&self) -> bool {
+        self.repair().is_none() && self.diverged.is_none()
+    }
+
+    pub fn may_repair(&self, cx: &Cx) -> bool {
+        cx.config.repair && !self.provenance.was_repaired_lately(cx.now.wall_ms)
+    }
+
+    pub fn repair_tree(&mut self, cx: &mut Cx) {
+        cx.log(
+            Level::Error,
+            format!("{REPAIR_BEGUN} cause=\"this server's tree differs from that of a quorum\""),
+        );
+        self.provenance.begin_repair(Repair::Fetching, cx.now.wall_ms);
+        self.save(cx, false);
+    }
+
+    /// Prepares for a leader's snapshot to replace the local data, which ends at `last`.
+    pub fn on_database_received(&mut self, cx: &mut Cx, last: Zxid, sets_aside: bool) {
+        // A crash may leave the new snapshot on disk together with the old lineage.
+        self.keep_lineage_through(cx, last);
+        if self.repair() == Some(Repair::Waiting) {
+            self.provenance.repair = Some(Repair::Fetching);
+            self.save(cx, false);
+        }
+        let is_repairing = self.repair() == Some(Repair::Fetching);
+        if sets_aside || (is_repairing && !bugs::on(Bug::OutvotedFilesRemoved)) {
+            cx.push(Effect::SetAside);
+        }
+    }
+
+    /// Advances a repair once the leader's snapshot is on disk.
+    pub fn on_database_written(&mut self, cx: &mut Cx) {
+        if self.repair() == Some(Repair::Fetching) {
+            self.provenance.repair = Some(Repair::CatchingUp);
+            self.save(cx, false);
+        }
+    }
+
+    /// Ends a repair. The server must have every transaction that it may have acknowledged before.
+    pub fn end_repair(&mut self, cx: &mut Cx) {
+        self.provenance.repair = None;
+        self.save(cx, false);
+        cx.push(Effect::Repaired);
+    }
+}

@@ -1,0 +1,82 @@
+//! Tracks which members run ZooKeeper, so that the leader commits nothing that they cannot handle.
+//!
+//! zk-agent servers recognize each other by the `zab::extension` marker that a leader and a learner
+//! exchange. Each server remembers which software the members run that it has seen since startup.
+//! Any other member is assumed to run ZooKeeper unless the ensemble has an agreed ID, which
+//! requires all voters to run zk-agent.
+
+use std::collections::BTreeMap;
+
+use zk_wire::Code;
+
+use crate::effect::Level;
+use crate::log_events::WRITE_REFUSED;
+use crate::members::{Known, Sid};
+use crate::replica::context::Cx;
+use crate::replica::rate_limit::LogRateLimit;
+
+/// The size of the largest request that ZooKeeper accepts. Setting `jute.maxbuffer` in `zoo.cfg`
+/// does not change this limit, because ZooKeeper only reads it from a system property.
+const REQUEST_BYTES_MAX: usize = crate::config::APACHE_REQUEST_BYTES_MAX;
+/// The size of a request header.
+const HEADER_BYTES: usize = 8;
+/// The minimum interval between warnings about oversized writes.
+const WARNING_PAUSE_MS: i64 = 60_000;
+
+/// A member that runs or may run ZooKeeper, with a phrase that describes it in log messages.
+pub type Suspect = (Sid, &'static str);
+
+#[derive(Debug, Default)]
+pub struct Kinds {
+    /// For each server seen so far, whether it runs zk-agent.
+    runs_agent: BTreeMap<Sid, bool>,
+    /// Whether any server seen so far runs ZooKeeper.
+    any_zookeeper: bool,
+    size_warnings: LogRateLimit,
+}
+
+impl Kinds {
+    pub fn has_met_apache(&self) -> bool {
+        self.any_zookeeper
+    }
+
+    pub fn meet(&mut self, sid: Sid, is_agent: bool) {
+        if sid >= 0 {
+            self.runs_agent.insert(sid, is_agent);
+            self.any_zookeeper = self.runs_agent.values().any(|is_agent| !is_agent);
+        }
+    }
+
+    pub fn find_apache(&self, me: Sid, known: &Known, id_agreed: bool) -> Option<Suspect> {
+        if id_agreed && !self.any_zookeeper {
+            return None;
+        }
+        let members = known.both().flat_map(|members| members.servers.keys());
+        members.filter(|sid| **sid != me).find_map(|sid| match self.runs_agent.get(sid) {
+            Some(true) => None,
+            Some(false) => Some((*sid, "runs ZooKeeper")),
+            None if id_agreed => None,
+            None => Some((*sid, "has not been seen yet and may run ZooKeeper")),
+        })
+    }
+
+    /// Rejects a write that is too large for ZooKeeper, with the error that a ZooKeeper client
+    /// would see. A member that cannot read a transaction would leave the ensemble and be unable to
+    /// rejoin.
+    pub fn refuse(&mut self, cx: &mut Cx, (sid, description): Suspect, body_bytes: usize) -> Code {
+        if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
+            let line = format!(
+                "{WRITE_REFUSED} bytes={} reason=\"server {sid} {description}, which accepts \
+                 requests of at most {REQUEST_BYTES_MAX} bytes; larger writes are possible once \
+                 all members run zk-agent\"",
+                HEADER_BYTES + body_bytes
+            );
+            cx.log(Level::Warn, line);
+        }
+        Code::CONNECTION_LOSS
+    }
+}
+
+pub fn is_too_large(body_bytes: usize) -> bool {
+    HEADER_BYTES + body_bytes > REQUEST_BYTES_MAX
+}

@@ -1,0 +1,130 @@
+//! Closes sessions and deletes their ephemeral znodes.
+//!
+//! Normally a single closeSession transaction does both. If a session has more than
+//! `ephemerals_per_txn_max` ephemerals, that would stall every server, so the work is split up:
+//!
+//! 1. A createSession with a timeout of 0 marks the session as *ending*. No leader lets a client
+//!    resume it after that, so no client can continue with only some of its ephemerals.
+//! 2. A series of multis deletes the ephemerals. Each waits until the previous one has been
+//!    applied, so other writes can run in between.
+//! 3. A closeSession deletes the remaining ephemerals.
+
+use zk_wire::{Op, Writer, Zxid};
+
+use super::Pipeline;
+use super::sequencer::Sequencer;
+use super::write::{Prepared, Write};
+use crate::effect::Level;
+use crate::log_events::SESSION_EXPIRED;
+use crate::replica::context::Cx;
+use crate::session::table::ENDING_TIMEOUT_MS;
+use crate::txn::TxnHeader;
+
+/// Each multi deletes up to `ephemerals_per_txn_max` divided by this number of znodes.
+const MULTIS_PER_LIMIT: usize = 5;
+
+/// The leader's progress in deleting the ephemerals of an ending session.
+#[derive(Debug, Default)]
+pub(super) struct Ending {
+    /// The zxid that must be applied before the next transaction is created.
+    after: Zxid,
+    /// The znodes that remain to be deleted. Entries may have become stale since they were listed.
+    left: Vec<u32>,
+}
+
+impl Pipeline {
+    /// Closes a session on the server's own initiative, with no client waiting for a reply.
+    pub fn close_session(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, session: i64) {
+        self.end_session(cx, sequencer, Write::of_server(Op::CLOSE_SESSION, session, cx.now));
+    }
+
+    /// Closes expired sessions and returns how many it closed.
+    ///
+    /// Once their ephemerals add up to `ephemerals_per_txn_max`, the remaining sessions wait for
+    /// the next tick.
+    pub fn expire_sessions(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) -> usize {
+        let mut ephemerals = 0;
+        let expired = self.sessions.expired_until(|session| {
+            ephemerals += self.tree.owned_by(session).0;
+            ephemerals >= cx.config.ephemerals_per_txn_max
+        });
+
+        for session in &expired {
+            let timeout_ms = self.sessions.find(*session).map_or(0, |entry| entry.timeout_ms);
+            cx.log(
+                Level::Info,
+                format!("{SESSION_EXPIRED} session={session:#x} timeout_ms={timeout_ms}"),
+            );
+            self.close_session(cx, sequencer, *session);
+        }
+        expired.len()
+    }
+
+    /// Creates the transaction that closes a session or marks it as ending. Later writes from the
+    /// session are refused.
+    pub(super) fn end_session(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, write: Write) {
+        let session = write.session;
+        let pending = self.outstanding.ephemerals(session).filter(|(_, exists)| *exists).count();
+        let ephemerals = self.tree.owned_by(session).0 + pending;
+        if ephemerals > cx.config.ephemerals_per_txn_max && sequencer.all_know_endings() {
+            let line = format!("session={session:#x} ephemerals={ephemerals}");
+            cx.log(Level::Info, format!("session: ending in several txns {line}"));
+            let result = self.make(cx, sequencer, write, |_, out| {
+                TxnHeader::set_op(out, Op::CREATE_SESSION);
+                out.put_int(ENDING_TIMEOUT_MS);
+                Prepared::Body { digest: true }
+            });
+            result.expect("marking a session as ending always produces a transaction");
+        } else {
+            self.make_close(cx, sequencer, write);
+        }
+
+        if let Some(session) = self.sessions.find_mut(session) {
+            session.closing = true;
+        } else if self.pending.opens_and_closes_session(session) {
+            self.closed_early.insert(session);
+        }
+    }
+
+    fn make_close(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer, write: Write) {
+        let result = self.make(cx, sequencer, write, |preparer, out| Prepared::Body {
+            digest: preparer.close_session(out),
+        });
+        result.expect("closeSession always produces a transaction");
+    }
+
+    /// Returns the ending session whose next transaction can be created now, if any.
+    pub(super) fn due_ending(&self) -> Option<i64> {
+        if self.applied() < self.ending.after {
+            return None;
+        }
+        self.sessions.first_ending()
+    }
+
+    /// Creates the next transaction for an ending session, if one is due.
+    pub fn continue_ending(&mut self, cx: &mut Cx, sequencer: &mut dyn Sequencer) {
+        let Some(session) = self.due_ending() else { return };
+        let mut left = std::mem::take(&mut self.ending.left);
+        let limit = cx.config.ephemerals_per_txn_max;
+
+        if self.tree.owned_by(session).0 <= limit {
+            left = Vec::new();
+            self.make_close(cx, sequencer, Write::of_server(Op::CLOSE_SESSION, session, cx.now));
+        } else {
+            if left.is_empty() {
+                left.extend(self.tree.owned_by(session).1);
+            }
+            let write = Write::of_server(Op::MULTI, session, cx.now);
+            // No transaction is created if pending transactions already delete all chosen znodes.
+            let _ = self.make(cx, sequencer, write, |preparer, out| {
+                let chosen =
+                    std::iter::from_fn(|| left.pop()).take(limit.div_ceil(MULTIS_PER_LIMIT));
+                match preparer.delete_ephemerals(chosen, out) {
+                    0 => Prepared::Nothing,
+                    _ => Prepared::Body { digest: true },
+                }
+            });
+        }
+        self.ending = Ending { after: self.logged, left };
+    }
+}

@@ -1,0 +1,174 @@
+//! The `/api/ensemble` endpoints, which show or change the membership and transfer leadership.
+
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use zk_core::Members;
+use zk_core::leader_command::{Answer, Order};
+use zk_core::replica::{Overview, ZabPhase};
+use zk_core::start::clients_znodes;
+use zk_wire::ensemble::TEXT_BYTES_MAX;
+
+use super::access::Caller;
+use super::shared::{Outcome, Shared};
+use crate::admin::http::body::Body;
+use crate::admin::http::{Link, Request, Response};
+use crate::admin::view::{self, View};
+use crate::json::{Json, object};
+
+/// How long to wait for the leader's reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait for a change to take effect, including any election that it causes.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+static NEXT_REQUEST_NUMBER: AtomicI64 = AtomicI64::new(1);
+
+/// Repeats `query` until it returns a value. Returns `None` on timeout.
+fn wait_for<T: Send + 'static>(
+    shared: &Shared,
+    timeout: Duration,
+    query: impl Fn(&mut View<'_>) -> Option<T> + Clone + Send + 'static,
+) -> Outcome<Option<T>> {
+    let deadline = Instant::now() + timeout;
+    loop {
+        match shared.queries.ask_at_once(query.clone())? {
+            None if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
+            result => return Ok(result),
+        }
+    }
+}
+
+/// Returns the ensemble state if this server is the leader or is synchronized with the leader.
+fn serving_overview(view: &mut View<'_>) -> Option<Overview> {
+    view.core.overview().filter(|overview| overview.phase == ZabPhase::Broadcast)
+}
+
+/// Sends a request to the leader. Returns `None` if there is no leader or it does not reply.
+fn ask_leader(shared: &Shared, order: Order) -> Outcome<Option<Answer>> {
+    let number = NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed);
+    shared
+        .queries
+        .ask_at_once(move |view| view.order = Some(view::Order::Leader(number, order)))?;
+    let answer = wait_for(shared, REPLY_TIMEOUT, move |view| {
+        let answer = view.core.answer(number).cloned();
+        // Also stop waiting if this server has lost its leader.
+        let is_finished = answer.is_some() || serving_overview(view).is_none();
+        is_finished.then_some(answer)
+    });
+    Ok(answer?.flatten())
+}
+
+pub fn show(shared: &Shared) -> Outcome<Json> {
+    let synced = ask_leader(shared, Order::Status)?.and_then(Result::ok).map(Json::list);
+    Ok(shared.queries.ask_at_once(describe)?.and(object! { "synced": synced }))
+}
+
+fn describe(view: &mut View<'_>) -> Json {
+    let overview = view.core.overview();
+    let logged = view.core.status().logged;
+    let overview = overview.as_ref();
+    let members = overview.iter().flat_map(|Overview { members, .. }| {
+        members.servers.keys().map(|&sid| {
+            object! { "id": sid, "voter": members.is_voter(sid), "line": members.line(sid) }
+        })
+    });
+    let lines = overview.iter().flat_map(|overview| overview.members.text.lines());
+    let groups = lines.filter(|line| line.starts_with("group.") || line.starts_with("weight."));
+    let failures = view.peers.iter().flat_map(|peers| peers.reachability.failures(view.core));
+    let unreachable = Json::list(failures.map(|(id, cause)| object! { "id": id, "cause": cause }));
+
+    object! {
+        "id": overview.map_or(0, |overview| overview.me),
+        "standalone": overview.is_none(),
+        "serving": view.core.phase() == ZabPhase::Broadcast,
+        "leader": serving_overview(view).and_then(|overview| overview.leader),
+        "zxid": Json::hex(logged.0),
+        "epoch": overview.map_or(logged.epoch(), |overview| overview.accepted_epoch),
+        "znodes": clients_znodes(view.core.tree()),
+        "version": Json::hex(overview.map_or(0, |overview| overview.members.version)),
+        "changing": overview.is_some_and(|overview| overview.proposed.is_some()),
+        "members": Json::list(members),
+        "groups": Json::list(groups),
+        "unreachable": unreachable,
+        "trouble": view.core.trouble().map(|(_, text)| text),
+        "warnings": Json::list(view.warnings()),
+    }
+}
+
+pub fn change_members(
+    shared: &Shared,
+    caller: &Caller,
+    request: &Request,
+    body: &mut Body<'_, Link>,
+) -> Outcome<Json> {
+    check_caller(shared, caller)?;
+
+    let malformed = |reason: String| Response::error(400, reason);
+    let argument = request.argument("version").unwrap_or("-1");
+    let version = i64::from_str_radix(argument.trim_start_matches("0x"), 16).map_err(|_| {
+        malformed(format!("version={argument}: expected a hex number, as shown by /api/ensemble"))
+    })?;
+    let mut bytes = Vec::new();
+    let copied = body.copy_to(&mut bytes, TEXT_BYTES_MAX as u64 / 2);
+    copied.map_err(|error| malformed(format!("cannot read the request body: {error}")))?;
+    let requested = Members::parse(&String::from_utf8_lossy(&bytes))
+        .map_err(|error| malformed(format!("invalid membership: {error}")))?;
+
+    let is_dynamic = shared.config.reconfig_enabled;
+    if let Some(Overview { members, .. }) = shared.queries.ask_at_once(serving_overview)?
+        && !is_dynamic
+        && !requested.with_addresses(&members, |_| true).same_servers(&requested)
+    {
+        let reason = "cannot change a member's address without reconfigEnabled; edit the \
+            configuration files, or give the new host a different ID";
+        return Err(Response::error(409, reason));
+    }
+
+    let order = Order::Members { text: requested.text.clone(), version };
+    apply_change(shared, order, move |Overview { members, proposed, .. }| {
+        proposed.is_none()
+            && members.same_roles(&requested)
+            && (!is_dynamic || members.same_servers(&requested))
+    })
+}
+
+pub fn move_leader(shared: &Shared, caller: &Caller, request: &Request) -> Outcome<Json> {
+    check_caller(shared, caller)?;
+    let sid = request.number("id", -1).map_err(|reason| Response::error(400, reason))?;
+    apply_change(shared, Order::Leader(sid), move |overview| overview.leader == Some(sid))
+}
+
+fn check_caller(shared: &Shared, caller: &Caller) -> Outcome<()> {
+    if !caller.origin.is_socket {
+        return Err(Response::error(
+            403,
+            "only root on this host may do this; use the unix socket",
+        ));
+    }
+    if shared.config.ensemble.is_none() {
+        return Err(Response::error(409, "this server is standalone; run zkctl cluster init"));
+    }
+    Ok(())
+}
+
+/// Asks the leader for a change and waits until `is_done` returns true. Nothing is sent if the
+/// change is already in effect.
+fn apply_change(
+    shared: &Shared,
+    order: Order,
+    is_done: impl Fn(&Overview) -> bool + Clone + Send + 'static,
+) -> Outcome<Json> {
+    let done = move |view: &mut View<'_>| serving_overview(view).filter(&is_done);
+    if shared.queries.ask_at_once(done.clone())?.is_none() {
+        let unavailable = |reason| {
+            Response::error(503, format!("{reason}; see zkctl cluster status, and try again"))
+        };
+        let answer =
+            ask_leader(shared, order)?.ok_or_else(|| unavailable("no leader responded"))?;
+        answer.map_err(|reason| Response::error(409, reason))?;
+        wait_for(shared, CHANGE_TIMEOUT, done)?
+            .ok_or_else(|| unavailable("the change has not taken effect yet"))?;
+    }
+    show(shared)
+}

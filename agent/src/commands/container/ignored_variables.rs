@@ -1,0 +1,129 @@
+//! Prevents startup if a variable that configures members or security would be ignored.
+//!
+//! This can happen when `zoo.cfg` is mounted, or when Confluent's Java options are set without any
+//! other Confluent variable.
+
+use std::path::Path;
+
+use zk_config::names;
+
+use super::applied::AppliedSettings;
+use super::images::Asked;
+use super::{Setting, Variables, membership_file, refused, secure, servers, unknown_variables};
+use crate::settings::keys;
+
+/// Checks the configuration that was generated from the variables.
+///
+/// # Errors
+/// Fails if it lacks members, a directory or a security feature that a variable requests.
+pub fn check_written(text: &str, requested: &mut Asked) -> Result<(), String> {
+    let Some(applied) = AppliedSettings::of(text.as_bytes(), &requested.variables) else {
+        return Ok(());
+    };
+    unknown_variables::check(requested, &applied, false)?;
+    if let Some((variable, _)) = secure::requires_login(&requested.variables)?
+        && !secure::is_on(&requested.variables, secure::SASL)?
+        && !applied.requires_login()
+    {
+        let remedy = format!("set ${}=yes and configure users, or unset it", secure::SASL);
+        return Err(refused(
+            variable,
+            "",
+            "it forbids anonymous clients, but no login is required",
+            &remedy,
+        ));
+    }
+
+    if let Some(error) = &requested.admin_switch_error
+        && applied.implies_admin_port()
+    {
+        return Err(error.clone());
+    }
+    let has_admin_port =
+        applied.value("admin.enableServer").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    if has_admin_port && applied.value("admin.serverAddress").is_none() {
+        let hint = "the admin port listens only on 127.0.0.1; to reach it from outside the \
+                    container, add admin.serverAddress=0.0.0.0 to $ZOO_CFG_EXTRA";
+        requested.remarks.push(hint.to_owned());
+    }
+
+    if let Some(ignored) =
+        requested.unused.iter().find(|setting| applied.lacks(&setting.key, &setting.value))
+    {
+        let reason = format!("it sets {}, and has no effect without $ZOOKEEPER_*", ignored.key);
+        let remedy = "move that option to $JVMFLAGS, or remove it";
+        return Err(refused(&ignored.variable, "", &reason, remedy));
+    }
+    Ok(())
+}
+
+/// Checks a mounted file, which is used instead of the variables.
+///
+/// # Errors
+/// Fails if the file lacks members or a security feature that a variable requests.
+pub fn check_mounted(applied: &AppliedSettings, variables: &Variables) -> Result<(), String> {
+    let refusal = |variable: &str, key: &str| {
+        let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
+        Err(refused(variable, "", &reason, "add that setting to the file, or unset the variable"))
+    };
+    for (switch, keys) in secure::SWITCHED_KEYS {
+        if secure::is_on(variables, switch)? && !applied.enables_any(keys) {
+            return refusal(switch, keys[0]);
+        }
+    }
+    if let Some((variable, may_be_off)) = secure::requires_login(variables)? {
+        let is_decided =
+            |key: &&str| applied.enables_any(&[key]) || may_be_off && applied.value(key).is_some();
+        if !names::LOGIN_REQUIREMENTS.iter().any(is_decided) {
+            return refusal(variable, names::REQUIRE_SASL);
+        }
+    }
+
+    let requested = Asked::by(variables, &[])?;
+    unknown_variables::check(&requested, applied, true)?;
+    let get = |name: &str| requested.variables.get(name).map_or("", |value| value.trim());
+    let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|entry| entry.split_once('='));
+    let extra: Vec<_> =
+        extra.map(|(key, value)| Setting::new(key, value, "ZOO_CFG_EXTRA")).collect();
+    let mut all = requested.settings.iter().chain(&requested.unused).chain(&extra);
+    if let Some(ignored) = all.find(|setting| applied.lacks(&setting.key, &setting.value)) {
+        return refusal(&ignored.variable, &ignored.key);
+    }
+
+    let list = get("ZOO_SERVERS");
+    let has_several = membership_file::file(list).is_some()
+        || servers::lines(list).is_ok_and(|lines| lines.len() > 1);
+    if has_several && !applied.has_members() {
+        let name = if variables.contains_key("ZOO_SERVERS") { "ZOO" } else { "ZOOKEEPER" };
+        return refusal(&format!("{name}_SERVERS"), "server.N");
+    }
+    Ok(())
+}
+
+/// Checks a `zoo.cfg` in a directory that the server does not read, and returns a warning for it.
+///
+/// # Errors
+/// Fails if the file configures members or a security feature that the server would lack.
+pub fn check_unused_file(
+    directory: &Path,
+    applied: &AppliedSettings,
+) -> Result<Option<String>, String> {
+    let file = directory.join("zoo.cfg");
+    if !file.is_file() {
+        return Ok(None);
+    }
+    let name = file.display();
+    let remedy = format!("to use it, set ZOO_CONF_DIR={}", directory.display());
+    let ignored = AppliedSettings::read(&file, &Variables::new()).and_then(|unused| {
+        if unused.is_ensemble() && !applied.is_ensemble() {
+            return Some("server.N");
+        }
+        keys::all()
+            .map(|key| key.name)
+            .find(|key| unused.value(key).is_some_and(|value| applied.lacks(key, value)))
+    });
+    match ignored {
+        Some(key) => Err(format!("{name} sets {key}, but the server does not read it; {remedy}")),
+        None => Ok(Some(format!("{name} has no effect; {remedy}"))),
+    }
+}

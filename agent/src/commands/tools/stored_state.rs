@@ -1,0 +1,174 @@
+//! Loads the latest state from a data directory or a backup, without locking or modifying it.
+
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use zk_core::{Config, Epochs, Recovered};
+use zk_wire::Zxid;
+
+use super::state::{load_snapshot, packing_of};
+use crate::disk::apache::stream::open;
+use crate::disk::directory::completeness;
+use crate::disk::directory::folders::Folders;
+use crate::disk::directory::identity::load_epochs;
+use crate::disk::error::{Context, DiskError, Result};
+use crate::disk::recovery::loader_adapter::Loading;
+use crate::disk::recovery::{recover, restore, salvage};
+use crate::service::logging::say;
+
+/// The prefix of a backup's directory name.
+pub const PREFIX: &str = "zk-";
+/// How many times to try reading files that a running server may be changing.
+const ATTEMPTS_MAX: u32 = 5;
+
+/// A server state that was loaded from disk.
+pub struct Stored {
+    /// The tree, sessions and epochs.
+    pub recovered: Recovered,
+    /// The last transaction in encoded form, if it is still in the log.
+    pub txn: Option<Vec<u8>>,
+    /// The error that the server would report at startup because of missing or damaged files.
+    pub lack: Option<DiskError>,
+}
+
+impl Stored {
+    /// Returns the state if it is complete, and an error if any stored data is missing.
+    pub(crate) fn whole(mut self) -> Result<Stored> {
+        match self.lack.take() {
+            Some(error) => Err(error),
+            None => Ok(self),
+        }
+    }
+}
+
+/// Loads the state of a running or stopped server. If `through` is given, loading stops at that
+/// committed transaction.
+///
+/// # Errors
+/// Fails if the files are unreadable or inconsistent.
+pub fn of_folders(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Stored> {
+    let initial_zxid = completeness::stored_zxid(folders)?;
+    let mut end = through;
+    for _ in 1..ATTEMPTS_MAX {
+        if let Ok(stored) = read(folders, end, config) {
+            return Ok(stored);
+        }
+        // The tail of a log that is being written can look damaged. If the log has grown, the next
+        // attempt stops at the last durable transaction.
+        std::thread::sleep(crate::disk::log::writer::IDLE);
+        let stored_zxid = completeness::stored_zxid(folders)?;
+        if through.is_none() {
+            end = if stored_zxid == initial_zxid { None } else { Some(stored_zxid) };
+        }
+    }
+    read(folders, end, config)
+}
+
+/// Loads the state like [`load_directories`], but falls back to the last complete state if the
+/// server would reject the files at startup.
+///
+/// # Errors
+/// Fails if the files are unreadable or contain no complete state.
+pub fn last_complete(folders: &Folders, config: &Config) -> Result<Stored> {
+    let refusal = match of_folders(folders, None, config) {
+        Err(error) if error.is_damage() || matches!(error, DiskError::Identity { .. }) => error,
+        other => return other,
+    };
+    let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
+    salvage::salvage(folders, &mut load)?;
+    // The epoch file is optional here, because recovery chooses an epoch far above that of the last
+    // transaction anyway.
+    let epochs = load_epochs(&folders.epochs_path()).ok().flatten().unwrap_or_default();
+    finish(load, epochs, Some(refusal))
+}
+
+fn read(folders: &Folders, through: Option<Zxid>, config: &Config) -> Result<Stored> {
+    let stored = completeness::stored_zxid(folders)?;
+    let mut load = Loading { newest_txn: Some(Vec::new()), ..Loading::new(config, None) };
+    let (zxid, epochs) = recover::read(folders, through, &mut load)?;
+    // The first zxid of an epoch has no transaction, so the log may end before it.
+    if through.is_some_and(|through| zxid < through && through.counter() != 0) {
+        return Err(DiskError::History {
+            detail: format!(
+                "the log ends at {zxid}, before the server's last committed transaction"
+            ),
+            remedy: "try again; if it fails again, check the data with zk-agent verify".into(),
+        });
+    }
+
+    let needed = if through.is_some_and(|through| stored > through) { zxid } else { stored };
+    let lack = completeness::check_folders(folders)
+        .and_then(|()| completeness::check_end(folders, zxid, needed, false));
+    finish(load, epochs, lack.err())
+}
+
+fn finish(load: Loading<'_>, epochs: Epochs, lack: Option<DiskError>) -> Result<Stored> {
+    let recovered = Recovered { epochs, ..load.loader.finish() };
+    if let Some((first, count)) = recovered.mismatches {
+        return Err(DiskError::History {
+            detail: format!(
+                "the digests of {count} transactions do not match the tree, starting at {first}"
+            ),
+            remedy: "this data is damaged; use another server's data or a backup".into(),
+        });
+    }
+    Ok(Stored { recovered, txn: load.newest_txn.filter(|txn| !txn.is_empty()), lack })
+}
+
+/// Loads a snapshot file in any supported format. If `path` is `-`, reads the output of `zkctl
+/// backup` from standard input.
+///
+/// # Errors
+/// Returns [`DiskError::Replay`] if the input is not a complete snapshot.
+pub fn of_file(path: &Path, config: &Config) -> Result<Recovered> {
+    let loaded = if path != Path::new("-") {
+        let Some(packing) = packing_of(path)? else { return load_snapshot(path, config) };
+        restore::load(open(path, packing).context("open", path)?, config)
+    } else if io::stdin().is_terminal() {
+        Err("standard input is a terminal; redirect a backup to it".into())
+    } else {
+        restore::load(io::stdin().lock(), config)
+    };
+    loaded.map_err(|detail| DiskError::Replay { path: path.to_owned(), detail })
+}
+
+/// Returns the newest backup if `path` is a directory of backups, and `path` itself otherwise.
+pub fn newest_backup(path: &Path) -> PathBuf {
+    let paths = Folders::new(path, None);
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let names = Vec::from_iter(names.filter(|name| is_backup(name)));
+    let Some(newest) = names.iter().max() else { return path.to_owned() };
+    if paths.data.exists() || paths.apache_data.exists() {
+        return path.to_owned();
+    }
+
+    // The newest backup can have a lower zxid than an older one. That is expected after the
+    // ensemble was reset, but may also mean that the clock jumped.
+    let zxid_of = |name: &str| u64::from_str_radix(name.rsplit('-').next()?, 16).ok();
+    let higher = names.iter().filter(|name| zxid_of(name) > zxid_of(newest));
+    if let Some(higher) = higher.max_by_key(|name| zxid_of(name)) {
+        say(&format!(
+            "warning: using {newest}, but {higher} has a higher zxid; specify its path to use it \
+             instead"
+        ));
+    }
+    path.join(newest)
+}
+
+/// Returns whether `name` has the form of a backup name, such as `zk-20260706T100101Z-700000003`.
+pub(super) fn is_backup(name: &str) -> bool {
+    let Some((timestamp, zxid)) = name.strip_prefix(PREFIX).and_then(|name| name.split_once('-'))
+    else {
+        return false;
+    };
+    let is_expected_byte = |(index, byte): (usize, u8)| match index {
+        8 => byte == b'T',
+        15 => byte == b'Z',
+        _ => byte.is_ascii_digit(),
+    };
+    timestamp.len() == 16
+        && timestamp.bytes().enumerate().all(is_expected_byte)
+        && !zxid.is_empty()
+        && zxid.bytes().all(|byte| byte.is_ascii_hexdigit())
+}

@@ -1,0 +1,257 @@
+//! Handles signals, reloads, status updates, memory limits and admin requests in the event loop.
+
+use zk_core::{ConnId, Event, Recovered};
+
+use super::admin_frontend::answer_word;
+use super::lifecycle::{keep_sockets, status_line};
+use super::{End, Server};
+use crate::admin::health::STUCK_MS;
+use crate::admin::view::{Order, View};
+use crate::log_events::SERVER_STOPPING;
+use crate::service::reload_result::Outcome;
+use crate::settings::{PortKind, Settings, Word};
+use crate::sys::signal::Request;
+use crate::sys::{clock, heap};
+
+/// The maximum time for which shutdown is postponed to prepare the next startup. The limit is low
+/// because `safe-to-stop` on other hosts still counts this server as running.
+const PREPARE_MS: i64 = 2000;
+
+impl Server {
+    /// Notifies the service manager that the server is ready.
+    pub fn announce(&mut self) {
+        self.on_list_read();
+        self.keep_sockets();
+        self.manager.on_ready();
+        self.notify_status();
+    }
+
+    /// Returns a view of the server's state for admin requests and status reports.
+    pub fn view(&mut self) -> View<'_> {
+        View {
+            stepped_ms: self.core.stepped_ms(),
+            core: &mut self.core.replica,
+            clients: &mut self.clients.table,
+            info: &mut self.operators.info,
+            meters: &mut self.operators.meters,
+            disk: &self.disk,
+            peers: self.peers.as_ref().map(|peers| &*peers.links),
+            settings: self.reloader.settings(),
+            sasl: self.clients.sasl.settings(),
+            now: self.now,
+            is_stopping: self.manager.is_told_to_stop(),
+            order: None,
+        }
+    }
+
+    pub(super) fn take_signals(&mut self) {
+        while let Some(request) = self.manager.next_request() {
+            match request {
+                Request::Reload => self.reload(),
+                Request::Stop if self.manager.is_told_to_stop() => {
+                    self.end = Some(End::StoppedAtOnce);
+                }
+                Request::Stop if self.can_hand_over() => {
+                    self.prepare_next_start();
+                    self.manager.put_off_stop(self.now.mono_ms + PREPARE_MS);
+                }
+                Request::Stop => self.begin_stop(),
+            }
+        }
+    }
+
+    /// Begins a postponed shutdown once the preparation for the next startup finishes or times out.
+    pub(super) fn stop_if_due(&mut self) {
+        if let Some(at_ms) = self.manager.stop_at_ms()
+            && (at_ms <= self.now.mono_ms || !self.is_preparing())
+        {
+            self.begin_stop();
+        }
+    }
+
+    fn begin_stop(&mut self) {
+        log::info!("{SERVER_STOPPING} clients={}", self.clients.table.count());
+        self.clients.on_stopping(self.poll.registry());
+        self.manager.on_stopping(self.now.mono_ms, self.can_hand_over());
+        self.step(Event::Stopping);
+    }
+
+    fn reload(&mut self) {
+        if let Err(error) = self.reloader.begin(&self.manager.systemd) {
+            self.end_reload(&Err(error));
+        }
+    }
+
+    #[inline]
+    pub(super) fn take_reloaded(&mut self) {
+        if let Some(reloaded) = self.reloader.next(&mut self.clients.sasl, self.now.mono_ms) {
+            let outcome = reloaded.map(|new| self.apply(*new));
+            self.end_reload(&outcome);
+        }
+    }
+
+    /// Applies the reloadable settings, and returns a description of each change.
+    fn apply(&mut self, new: Settings) -> Vec<String> {
+        let mut changes = self.reloader.adopt(&new);
+        if let Some(ensemble) = &new.core.ensemble {
+            self.step(Event::FileRead { members: &ensemble.members });
+            self.on_list_read();
+        }
+        self.step(Event::SettingsRead {
+            hold_ms: new.core.hold_ms,
+            logs_authors: new.core.logs_authors,
+        });
+        self.disk.limit_history(new.disk.history);
+        self.memory.tree_percent = new.tree_memory_percent;
+        self.operators.reload(&new, &mut changes);
+        self.clients.reload(&new, &mut changes);
+        if let Some(peers) = &mut self.peers {
+            peers.reload(new.peers, &mut changes);
+        }
+        changes
+    }
+
+    fn end_reload(&mut self, outcome: &Outcome) {
+        self.fit_memory();
+        if self.reloader.finish(outcome, &mut self.manager.systemd, self.now.mono_ms) {
+            self.reload();
+        }
+    }
+
+    fn on_list_read(&mut self) {
+        if let Some(peers) = &mut self.peers {
+            peers.on_list_read(&self.core.replica, &mut self.operators.info, self.now);
+        }
+    }
+
+    /// Performs the periodic work at the end of a turn: checking memory, pinging the watchdog and
+    /// updating the status line.
+    pub(super) fn notify_manager(&mut self) {
+        let now_ms = self.now.mono_ms;
+        if self.peers.as_mut().is_some_and(|peers| peers.take_moved()) {
+            self.keep_sockets();
+        }
+
+        if self.memory.is_due(now_ms) {
+            self.fit_memory();
+        }
+        self.memory.look_at_tree(&self.core.replica, now_ms);
+        self.memory.look(now_ms);
+        if self.memory.peak.has_left(self.clients.table.count(), now_ms) {
+            self.clients.table.shrink();
+            self.core.shrink();
+            heap::trim();
+        }
+
+        let stuck_ms = || Some(self.disk.busy_ms()).filter(|busy_ms| *busy_ms > STUCK_MS);
+        self.manager.systemd.after_turn(now_ms, stuck_ms);
+        self.notify_status();
+    }
+
+    fn keep_sockets(&self) {
+        let links = self.peers.as_ref().map(|peers| &*peers.links);
+        keep_sockets(&self.manager.systemd, &self.clients.ports, links);
+    }
+
+    /// Rereads the memory limit, and updates the limits that are derived from it.
+    fn fit_memory(&mut self) {
+        let bounds = self.memory.read();
+        let config = self.core.replica.config();
+        self.clients.table.bound(bounds.output_bytes, bounds.input_bytes);
+        self.clients.table.bound_sockets(self.memory.socket_bounds());
+        if let Some(peers) = &mut self.peers {
+            // A learner receives all cached transactions at once, followed by the pending ones.
+            peers.links.bound(2 * (config.history_pinned_bytes_max + config.request_bytes_max));
+        }
+        let bytes_max = self.memory.tree_bytes();
+        if bytes_max != config.tree_bytes_max {
+            self.step(Event::TreeLimit { bytes_max });
+        }
+    }
+
+    fn notify_status(&mut self) {
+        if self.manager.is_stopping() || !self.manager.systemd.wants_status(self.now.mono_ms) {
+            return;
+        }
+        let memory_percent = self.memory.scarce();
+        let (line, lacks_quorum) = status_line(&self.view(), memory_percent);
+        self.manager.systemd.status(&line);
+        if lacks_quorum {
+            self.manager.systemd.status_is_bad(self.now.mono_ms);
+        }
+    }
+
+    pub(super) fn serve_word(&mut self, slot: u32, word: Word, mask: Option<i64>) {
+        self.clients.table.count_word(slot);
+        let whitelist = self.operators.whitelist;
+        let text = answer_word(&mut self.view(), &whitelist, word, mask);
+        self.clients.table.send(slot, text.as_bytes());
+        self.clients.table.close(slot, self.now.mono_ms);
+    }
+
+    /// Answers one pending query from the admin port, if there is one.
+    #[inline]
+    pub(super) fn answer_query(&mut self) {
+        if self.end.is_some() {
+            return;
+        }
+        let Some(query) = self.operators.next_query(self.now.mono_ms) else { return };
+        let began_us = clock::mono_us();
+        let mut view = self.view();
+        query(&mut view);
+        let order = view.order;
+        self.operators.meters.admin_us.add(clock::mono_us() - began_us);
+
+        match order {
+            None => {}
+            Some(Order::Snapshot) => self.step(Event::SnapshotWanted),
+            Some(Order::Leader(number, order)) => {
+                self.step(Event::Order { number, order: &order });
+                // The disk and the peers were already flushed in this turn, so flush them again.
+                self.disk.submit();
+                self.flush_peers();
+            }
+            Some(Order::EndSession(session)) => {
+                self.step(Event::EndSession { session });
+                self.disk.submit();
+                self.flush_peers();
+            }
+            Some(Order::Restore(state)) => self.restore(*state),
+            Some(Order::Admit(socket, caller)) => {
+                let arrival = (socket, caller.address, PortKind::Plain);
+                let Some(slot) = self.clients.admit(arrival, self.poll.registry(), self.now) else {
+                    return;
+                };
+                self.clients.table.set_internal(slot);
+
+                let conn = ConnId(slot);
+                let certificate = caller.certificate.as_deref();
+                self.step(Event::ClientOpened { conn, peer: caller.address.ip(), certificate });
+                if let Some(user) = caller.sasl_user.as_deref() {
+                    self.step(Event::ClientLoggedIn { conn, user });
+                }
+                if caller.is_socket {
+                    self.step(Event::ClientTrusted { conn });
+                }
+            }
+        }
+    }
+
+    /// Disconnects all clients of a standalone server and replaces its data with `state`.
+    fn restore(&mut self, state: Recovered) {
+        self.open_clients();
+        for slot in 0..self.clients.table.slots() {
+            self.clients.table.drop_now(slot);
+        }
+        self.release_closed_clients();
+        if !self.disk.restore(state.tree.last_zxid()) {
+            self.take_disk_reports();
+            return;
+        }
+
+        self.now = clock::now();
+        self.core.replace(state, self.now);
+        self.operators.meters.snapshots.newest = None;
+        self.operators.meters.commits.set_role(self.core.replica.role(), true);
+    }
+}

@@ -1,0 +1,215 @@
+//! Reads the TLS settings for connections between ensemble members.
+//!
+//! To adopt TLS without downtime, operators enable `portUnification` on all servers and then
+//! `sslQuorum`. They disable TLS in the reverse order.
+
+use zk_config::names::QUORUM_MEMBERS;
+use zk_config::stores::{MemberNameCheck, member_name_check};
+use zk_core::{PeerNames, is_named};
+use zk_secure::certificate::{hosts_named, printable};
+use zk_secure::tls::{Client, ClientCertificates, Server, trial};
+use zk_wire::tool_output::{CERTIFICATE_REFUSED, NO_EFFECT};
+
+use crate::settings::stores::{Fault, Opened, Stores, serve_admin};
+use crate::settings::values::{Refusal, Scope, Values};
+use crate::settings::{EnsembleSettings, PortKind, client_tls, ensemble};
+
+/// The prefix of the quorum TLS settings.
+pub const FAMILY: &str = "ssl.quorum.";
+const SSL_QUORUM: &str = "sslQuorum";
+const PORT_UNIFICATION: &str = "portUnification";
+
+/// The TLS settings for connections between members.
+#[derive(Clone, Debug)]
+pub struct QuorumTls {
+    /// Whether outgoing connections use TLS.
+    pub dials: bool,
+    /// Whether incoming connections must use TLS or may also use plaintext.
+    pub accepts: PortKind,
+    pub stores: Stores,
+    /// The TLS endpoints and the expiry time of this server's certificate. This is `None` if a
+    /// configuration check could not open the stores.
+    pub opened: Option<(Ends, Option<i64>)>,
+    /// How to treat a server whose certificate does not name its host.
+    pub members: PeerNames,
+}
+
+/// The server-side and client-side TLS configurations for connections between members.
+#[derive(Clone, Debug)]
+pub struct Ends {
+    /// The configuration for incoming connections.
+    pub server: Server,
+    /// The configuration for outgoing connections.
+    pub client: Client,
+}
+
+/// Reads the quorum TLS settings, or returns `None` if members do not use TLS. `requires_sasl` is
+/// true if incoming connections must authenticate with SASL.
+///
+/// # Errors
+/// Fails if a value is invalid, or if a setting that protects the ensemble cannot be applied.
+pub fn read(
+    values: &Values,
+    ensemble: Option<&EnsembleSettings>,
+    requires_sasl: bool,
+) -> Result<Option<QuorumTls>, Refusal> {
+    let dials = values.flag(SSL_QUORUM);
+    let is_unified = values.flag(PORT_UNIFICATION);
+    let members = members(values)?;
+    let warn_if_configured = |reason: &str| {
+        if let Some((key, _)) = values.with_prefix(FAMILY).first()
+            && !serve_admin(values)
+        {
+            values.warn(key, format!("{NO_EFFECT}: {reason}"));
+        }
+    };
+    let Some(ensemble) = ensemble else {
+        warn_if_configured("this server is standalone");
+        return Ok(None);
+    };
+    if !dials && !is_unified {
+        let reason = "servers connect without TLS; set sslQuorum=true, or first set \
+                      portUnification=true on all servers to avoid downtime";
+        warn_if_configured(reason);
+        return Ok(None);
+    }
+
+    let stores = Stores::read(values, FAMILY)?;
+    if !dials && stores.key.is_none() && stores.trust.is_none() {
+        let text = "no server can connect with TLS yet; set ssl.quorum.keyStore.location and \
+                    ssl.quorum.trustStore.location before you set sslQuorum=true on another member";
+        values.warn(PORT_UNIFICATION, text);
+        return Ok(None);
+    }
+    check_stores(values, &stores, members != PeerNames::Ignored && !requires_sasl)?;
+
+    stores.settle(values);
+    values.settle(QUORUM_MEMBERS, setting_value(members));
+    let accepts = if is_unified { PortKind::Either } else { PortKind::Secure };
+    let mut tls = QuorumTls { dials, accepts, stores, opened: None, members };
+    let (ends, opened) = match open(&tls.stores) {
+        Ok(opened) => opened,
+        // This may be a configuration check for another host, where the files do exist.
+        Err(error) => {
+            client_tls::defer(values, error);
+            return Ok(Some(tls));
+        }
+    };
+
+    if let Err(reason) = trial(&opened.tls) {
+        let text = format!("a server with the same trust store refuses this certificate: {reason}");
+        values.warn("ssl.quorum.keyStore.location", text);
+    }
+    check_own_certificate(values, &opened, members, ensemble);
+    for (key, text) in opened.warnings {
+        values.warn(&key, text);
+    }
+    tls.opened = Some((ends, opened.own.map(|own| own.not_after)));
+    Ok(Some(tls))
+}
+
+/// Opens the stores for both outgoing and incoming connections.
+///
+/// # Errors
+/// Fails if a store cannot be read, or if its contents are unusable.
+pub fn open(stores: &Stores) -> Result<(Ends, Opened), Fault> {
+    let (server, opened) = client_tls::open(stores)?;
+    let client = Client::new(&opened.tls).map_err(|refusal| Fault {
+        key: format!("{FAMILY}trustStore.location"),
+        text: refusal.to_string(),
+        may_pass: false,
+        scope: Scope::Anywhere,
+    })?;
+    Ok((Ends { server, client }, opened))
+}
+
+/// Returns the value of `ssl.quorum.members` that selects the given policy.
+fn setting_value(members: PeerNames) -> &'static str {
+    match members {
+        PeerNames::Required => "true",
+        PeerNames::Warned => "warn",
+        PeerNames::Ignored => "false",
+    }
+}
+
+fn members(values: &Values) -> Result<PeerNames, Refusal> {
+    Ok(match member_name_check(values)? {
+        MemberNameCheck::Required => PeerNames::Required,
+        MemberNameCheck::Warned => PeerNames::Warned,
+        MemberNameCheck::Ignored => PeerNames::Ignored,
+    })
+}
+
+/// Checks that both stores are configured. If `relies_on_certificates` is true, certificates are
+/// the only proof of membership, so client authentication must also be required.
+fn check_stores(
+    values: &Values,
+    stores: &Stores,
+    relies_on_certificates: bool,
+) -> Result<(), Refusal> {
+    for (name, file, contents) in [
+        ("keyStore", &stores.key, "this server's certificate and key"),
+        ("trustStore", &stores.trust, "the CA certificates"),
+    ] {
+        if file.is_none() {
+            let key = format!("{FAMILY}{name}.location");
+            let remedy = format!("set it to the file that contains {contents}");
+            return Err(values.refuse(
+                &key,
+                "not set, but TLS between servers requires it",
+                remedy,
+            ));
+        }
+    }
+    if relies_on_certificates && stores.clients != ClientCertificates::Need {
+        let reason = "client certificates must be required, because members are identified by \
+                      their certificates";
+        let remedy = "remove this setting, require SASL with quorum.auth.serverRequireSasl=true, \
+                      or set ssl.quorum.members=false to admit any host that can reach the port";
+        return Err(values.refuse("ssl.quorum.clientAuth", reason, remedy.to_owned()));
+    }
+    Ok(())
+}
+
+/// Warns if this server's certificate does not name the host that the other members expect.
+fn check_own_certificate(
+    values: &Values,
+    opened: &Opened,
+    members: PeerNames,
+    ensemble: &EnsembleSettings,
+) {
+    const KEY: &str = "ssl.quorum.keyStore.location";
+    let Some(own) = &opened.own else { return };
+    if members == PeerNames::Ignored {
+        return;
+    }
+
+    let names = hosts_named(own);
+    let is_me = |sid: &i64| ensemble.core.me == ensemble::UNKNOWN_ID || ensemble.core.me == *sid;
+    let servers = ensemble.core.members.servers.iter().filter(|(sid, _)| is_me(sid));
+    // If its own line uses the wildcard address, a server cannot tell which host name the other
+    // members use for it.
+    if servers.clone().any(|(_, member)| member.has_wildcard()) {
+        return;
+    }
+
+    let endpoints = servers.flat_map(|(_, member)| member.quorum.iter().chain(&member.election));
+    let mut hosts: Vec<&str> = endpoints.map(|(host, _)| host.as_str()).collect();
+    hosts.dedup();
+    let listed = printable(&names.join(", "));
+    if !hosts.iter().any(|host| names.iter().any(|name| is_named(host, name))) {
+        let names = if names.is_empty() { "no host" } else { &listed };
+        let text = format!(
+            "{CERTIFICATE_REFUSED}: it names {names}, but the membership lists {}; issue a \
+             certificate with that name, or set ssl.quorum.members=warn on all servers",
+            hosts.join(", ")
+        );
+        values.warn(KEY, text);
+    } else if own.dns_names.is_empty() && own.addresses.is_empty() {
+        let text = format!(
+            "the certificate has no alternative names, so its common name {listed} is used; issue \
+             one with subject alternative names, which ZooKeeper may require"
+        );
+        values.warn(KEY, text);
+    }
+}

@@ -1,0 +1,129 @@
+//! Parses and applies certificate revocation lists (CRLs) of version 1 or 2.
+//!
+//! Lists are supplied by the operator, so they apply even when they are out of date, and regardless
+//! of their distribution point. A list covers all keys of the CA that it names (RFC 5280, 6.3.3).
+//! Its signature is used only to distinguish two root CAs with the same name.
+
+use std::collections::HashSet;
+use std::sync::Once;
+
+use super::names::Name;
+use super::parsed_certificate::{AUTHORITY_KEY_ID, AuthorityId, Parsed};
+use super::signature::Signed;
+use crate::certificate::der::{self, Reader};
+use crate::certificate::{Malformed, extensions, printable};
+
+const FIELD: &str = "certificate revocation list";
+const ISSUING_DISTRIBUTION_POINT: &[u8] = &[85, 29, 28];
+/// Serial numbers up to this length may come from a counter, so two CAs can issue the same one.
+const COUNTER_BYTES_MAX: usize = 3;
+
+/// The revocation list of one CA.
+#[derive(Debug)]
+pub struct List {
+    signed: Signed,
+    issuer: Name,
+    authority: AuthorityId,
+    serials: HashSet<Vec<u8>>,
+    ambiguity_warning: Once,
+}
+
+impl List {
+    /// Parses a DER-encoded revocation list.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the list is malformed or has an unsupported critical extension, as delta and
+    /// indirect CRLs do.
+    pub fn read(bytes: &[u8]) -> Result<List, String> {
+        match List::parse(bytes) {
+            Ok((list, true)) => Ok(list),
+            Ok(_) => Err(
+                "it has an unsupported critical extension, so it may be a delta or indirect CRL"
+                    .into(),
+            ),
+            Err(Malformed { field }) => Err(format!("the {field} is damaged")),
+        }
+    }
+
+    /// Parses a list, and also returns whether all of its critical extensions are supported.
+    fn parse(bytes: &[u8]) -> Result<(List, bool), Malformed> {
+        let signed = Signed::read(bytes, FIELD)?;
+        let mut fields = Reader::new(&signed.content).inside(der::SEQUENCE, FIELD)?;
+        fields.optional(der::INTEGER, "version")?;
+        fields.body(der::SEQUENCE, "signature algorithm")?;
+        let issuer = Name::read(fields.element(der::SEQUENCE, "issuer")?.whole)?;
+        while matches!(fields.next_tag(), Some(0x17 | 0x18)) {
+            fields.any("date")?;
+        }
+
+        let mut serials = HashSet::new();
+        let mut entries = Reader::new(fields.optional(der::SEQUENCE, FIELD)?.unwrap_or(&[]));
+        let mut is_understood = true;
+        while !entries.is_empty() {
+            let mut entry = entries.inside(der::SEQUENCE, FIELD)?;
+            serials.insert(entry.body(der::INTEGER, "serial number")?.to_vec());
+            entry.any("date")?;
+            if !entry.is_empty() {
+                is_understood &= extensions(entry.any(FIELD)?.whole)?
+                    .iter()
+                    .all(|extension| !extension.is_critical);
+            }
+        }
+
+        let mut authority = AuthorityId::default();
+        if let Some(list) = fields.optional(der::context(0), FIELD)? {
+            for extension in extensions(list)? {
+                match extension.oid {
+                    AUTHORITY_KEY_ID => {
+                        authority = AuthorityId::read(Reader::new(extension.value))?
+                    }
+                    ISSUING_DISTRIBUTION_POINT => {}
+                    _ => is_understood &= !extension.is_critical,
+                }
+            }
+        }
+        if !fields.is_empty() {
+            return Err(Malformed { field: FIELD });
+        }
+        Ok((
+            List { signed, issuer, authority, serials, ambiguity_warning: Once::new() },
+            is_understood,
+        ))
+    }
+
+    /// Returns whether this list revokes a certificate. `anchors` are the trusted certificates
+    /// whose subject matches the certificate's issuer.
+    pub(super) fn revokes(&self, certificate: &Parsed, anchors: &[Parsed]) -> bool {
+        if !self.serials.contains(&certificate.serial) || self.issuer != certificate.issuer {
+            return false;
+        }
+
+        let may_be_coincidence = certificate.serial.len() <= COUNTER_BYTES_MAX
+            && self.is_from_another_root(certificate, anchors);
+        if may_be_coincidence {
+            self.ambiguity_warning.call_once(|| {
+                log::warn!(
+                    "certificates: crl_not_applied certificate={:?} issuer={:?} (the serial \
+                     number appears in a CRL from another root CA with the same name; to revoke \
+                     this certificate, add a CRL signed by the key that issued it)",
+                    printable(&certificate.info.subject),
+                    printable(&certificate.info.issuer),
+                );
+            });
+        }
+        !may_be_coincidence
+    }
+
+    /// Returns whether a trusted root issued the certificate but a different key signed this list.
+    /// In that case, there is no way to tell whether both keys belong to the same CA.
+    fn is_from_another_root(&self, certificate: &Parsed, anchors: &[Parsed]) -> bool {
+        let signed_list = |ca: &Parsed| self.signed.is_by(&ca.info.key);
+        let key_ids =
+            self.authority.key.as_ref().zip(certificate.extensions.authority.key.as_ref());
+        let mut roots = anchors.iter().filter(|ca| ca.is_self_issued());
+        roots.any(|root| certificate.signed.is_by(&root.info.key) && !signed_list(root))
+            && (key_ids.is_some_and(|(list_key, certificate_key)| list_key != certificate_key)
+                || anchors.iter().any(signed_list))
+    }
+}

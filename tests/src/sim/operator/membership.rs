@@ -1,0 +1,207 @@
+//! Simulates an operator who edits the configured membership or requests membership and leader
+//! changes.
+
+use zk_core::leader_command::Order;
+use zk_core::replica::ServerRole;
+use zk_core::{Event, Members};
+
+use crate::sim::invariants::broken;
+use crate::sim::{World, line};
+
+/// How long a healthy ensemble may take to change its membership.
+const CHANGE_MS: i64 = 60_000;
+
+impl World {
+    /// Returns a random membership in which `anchor` is a voter.
+    fn draw_list(&mut self, anchor: usize) -> Members {
+        let count = *self.rng.pick(&[0, 1, 2, 2, 2, 3, 4, 4]);
+        let others = self.shuffled().into_iter().filter(|server| *server != anchor).take(count);
+        let mut lines = Vec::from_iter(others.map(|server| line(server, self.rng.one_in(10))));
+        lines.push(line(anchor, false));
+        Members::parse(&lines.join("\n")).expect("the server lines are valid")
+    }
+
+    fn draw_voter(&mut self, list: &Members) -> usize {
+        *self.rng.pick(&Vec::from_iter(list.voters())) as usize - 1
+    }
+
+    /// Starts to roll out a new membership to the configuration files in random order. Any earlier
+    /// rollout is left unfinished.
+    pub(super) fn edit_list(&mut self) -> bool {
+        let Some(before) = self.settled_list() else { return false };
+        let anchor = self.draw_voter(&before);
+        let list = self.draw_list(anchor);
+        self.note(|| format!("rolling out the membership {}", list.text.replace('\n', " ")));
+
+        self.operator.edits.clear();
+        for server in self.shuffled() {
+            let is_in = |members: &Members| members.servers.contains_key(&(server as i64 + 1));
+            if is_in(&list) && !is_in(&before) && self.rng.one_in(2) && self.take_out_spare(server)
+            {
+                self.empty_disk(server, &list);
+                self.counts.count("empty member added");
+            } else if is_in(&list) {
+                self.operator.edits.push_back((server, list.clone()));
+            } else if self.rng.one_in(3) {
+                // The removed server is shut down too early and later returns with its old disk.
+                self.shut_down(server);
+                self.start_within(server, 15_000);
+            }
+        }
+        true
+    }
+
+    /// Stops a spare server. Returns false if it may have become a voter in the meantime.
+    fn take_out_spare(&mut self, server: usize) -> bool {
+        self.shut_down(server);
+        self.pass(1_100);
+        self.start_within(server, 500);
+        self.settled_list().is_some_and(|list| !list.is_voter(server as i64 + 1))
+    }
+
+    /// Applies the next pending file edit when it is due, and restarts or reloads that server.
+    pub(in crate::sim) fn continue_edits(&mut self) {
+        if self.now_ms >= self.operator.edits_at_ms
+            && let Some((server, list)) = self.operator.edits.pop_front()
+        {
+            self.operator.edits_at_ms = self.now_ms + *self.rng.pick(&[0, 100, 500, 2_000]);
+            self.edit_file(server, &list);
+        }
+    }
+
+    fn edit_file(&mut self, server: usize, list: &Members) {
+        let state = &mut self.servers[server];
+        let Some(stored) = &state.disk.stored.list else {
+            // An empty server whose file lists no member with data would begin a new ensemble.
+            return;
+        };
+        // With reconfigEnabled the operator edits the dynamic file, or by mistake writes server
+        // lines.
+        let is_versioned = self.plan.reconfigs && (self.healed || self.now_ms % 3 != 0);
+        let list = &list.with_version(if is_versioned { stored.committed.version } else { 0 });
+        state.member().members = list.clone();
+        state.member().proposed = None;
+        self.note(|| format!("S{} has the edited file", server + 1));
+        if self.rng.one_in(2) {
+            self.step(server, Event::FileRead { members: list });
+            return;
+        }
+        self.shut_down(server);
+        self.start_within(server, 300);
+    }
+
+    /// Asks a server for a random membership change or leader change.
+    pub(super) fn give_order(&mut self, server: usize) -> bool {
+        let other = self.rng.below(self.servers.len());
+        let order = if self.rng.one_in(2) {
+            Order::Leader(other as i64 + 1)
+        } else {
+            Order::Members { text: self.draw_list(other).text, version: -1 }
+        };
+        self.order(server, &order);
+        self.servers[server].serving
+    }
+
+    /// Requests a membership in which `server` votes. Before the change commits, edits that
+    /// server's configuration file to make it an observer.
+    pub(super) fn edit_in_order(&mut self, server: usize) -> bool {
+        let (Some(before), Some(leader)) = (self.settled_list(), self.newest_leader()) else {
+            return false;
+        };
+        let others = before.voters().map(|sid| sid as usize - 1).filter(|other| *other != server);
+        let mut lines = Vec::from_iter(others.map(|other| line(other, false)));
+        if lines.is_empty() {
+            return false;
+        }
+
+        lines.push(line(server, true));
+        let file = Members::parse(&lines.join("\n")).expect("the server lines are valid");
+        let text = self.draw_list(server).text;
+        self.order(leader, &Order::Members { text, version: -1 });
+        let after_ms = *self.rng.pick(&[0, 0, 2, 10]);
+        self.pass(after_ms);
+        self.edit_file(server, &file);
+        true
+    }
+
+    pub(super) fn order(&mut self, server: usize, order: &Order) {
+        self.note(|| format!("S{} gets {order:?}", server + 1));
+        self.operator.orders += 1;
+        self.step(server, Event::Order { number: self.operator.orders, order });
+    }
+
+    /// Invariant 35: a healthy ensemble adopts any membership, whether it comes from edited files
+    /// or from an operator's request.
+    pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
+        // A leader that the others have replaced looks healthy during its pause, and briefly after
+        // it.
+        let runs =
+            |world: &World, server: usize| world.servers[server].paused_until_ms <= world.now_ms;
+        let all_healthy = |world: &World| {
+            let leaders =
+                world.servers.iter().filter_map(|server| server.replica.as_ref()?.leads());
+            leaders.count() == 1
+                && (0..world.servers.len())
+                    .all(|server| world.is_healthy(server) && runs(world, server))
+        };
+        // Let earlier edits take effect first.
+        self.pass(1_000);
+        self.pass_until(CHANGE_MS, |world| all_healthy(world) && world.settled_list().is_some());
+        let Some(before) = self.settled_list() else {
+            self.fail(broken(
+                "i35_a_list_comes_into_force",
+                "the servers disagree on the membership".to_owned(),
+            ))
+        };
+
+        let anchor = self.draw_voter(&before);
+        let list = self.draw_list(anchor);
+        let has_no_edit = |server: &crate::sim::Server| {
+            let stored = server.disk.stored.list.as_ref();
+            stored.is_some_and(|stored| !stored.edited && !stored.file.same_roles(&list))
+        };
+        let by_files = self.servers.iter().all(has_no_edit) && self.rng.one_in(2);
+        let observes = |sid: i64| {
+            let replica = self.servers[sid as usize - 1].replica.as_ref();
+            replica.is_some_and(|replica| replica.role() == ServerRole::Observing)
+        };
+        if !by_files && !list.is_quorum(&list.voters().filter(|sid| !observes(*sid)).collect()) {
+            // The request would be rejected, because observers cannot acknowledge the reconfig.
+            return;
+        }
+
+        if by_files {
+            for sid in list.servers.keys() {
+                self.edit_file(*sid as usize - 1, &list);
+            }
+        }
+
+        let is_done = |world: &World| {
+            all_healthy(world)
+                && world.settled_list().is_some_and(|active| active.same_roles(&list))
+        };
+        for _ in 0..CHANGE_MS / 2_000 {
+            if !by_files {
+                self.order(anchor, &Order::Members { text: list.text.clone(), version: -1 });
+            }
+            if self.pass_until(2_000, is_done) {
+                return;
+            }
+            // A healthy ensemble must carry out an accepted request without a retry.
+            let answer = self.servers[anchor]
+                .replica
+                .as_ref()
+                .and_then(|replica| replica.answer(self.operator.orders));
+            if !by_files
+                && answer.is_some_and(Result::is_ok)
+                && self.settled_list().as_ref() == Some(&before)
+            {
+                break;
+            }
+        }
+        self.fail(broken(
+            "i35_a_list_comes_into_force",
+            format!("the membership never became active: {}", list.text),
+        ));
+    }
+}

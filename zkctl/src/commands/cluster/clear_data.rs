@@ -1,0 +1,102 @@
+//! Implements the commands that clear the local server's data: `cluster reset`, and `cluster
+//! replace` without an ID.
+
+use zk_wire::ensemble::Ensemble;
+
+use super::args::{Join, Reset};
+use super::change::{Change, Data, LOOPBACK, confirm, tell, with_list};
+use super::local::Local;
+use super::peers::overlap;
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::member_probe::serving;
+use crate::ensemble::servers::configuration;
+use crate::ensemble::states::states;
+use crate::output::printer::remark;
+use crate::session::client_session::SERVERS;
+use crate::session::context::Context;
+
+/// Sets this member's data aside, so that it fetches a fresh copy from the leader.
+pub fn replace(ctx: &mut Context<'_>, args: &Join) -> Result<()> {
+    if args.id.is_some() || args.host.is_some() || args.observer {
+        return Err(Failure::usage(
+            "--id, --host and --observer require the ID of a failed member",
+        ));
+    }
+    let local = Local::read(ctx, &args.local)?;
+    let list = match local.in_force() {
+        // A stopped server's configuration file may lack members that joined later, so ask the
+        // servers given by `-s`.
+        Some(own) if ctx.target.servers != SERVERS && local.running().is_none() => {
+            let is_same_ensemble = |list: &Ensemble| overlap(&own, None, list);
+            configuration(ctx).ok().flatten().filter(is_same_ensemble).or(Some(own))
+        }
+        own => own,
+    };
+    let (Some(list), Some(id)) = (list, local.id) else {
+        let message = "this host is not configured as a member; to add it, run zkctl -s MEMBER \
+                       cluster join. To replace a failed member, specify its ID and -s. To \
+                       restore a backup, see zkctl cluster recover";
+        return Err(Failure::new(exit::NO, message));
+    };
+    if !list.servers.contains_key(&id) && local.checks_names() {
+        let message = format!(
+            "server {id} was removed, and the ensemble accepts only hosts in its membership; to \
+             rejoin, run zkctl -s MEMBER cluster join --set-aside"
+        );
+        return Err(Failure::new(exit::NO, message));
+    }
+
+    let mut seen = states(&local.survey(ctx, &list)?, &list, local.report().as_ref());
+    let own_mode = seen.iter().find(|seen| seen.id == id).and_then(|seen| seen.status.mode());
+    let may_vote = own_mode.is_some() || local.running().is_some_and(|state| state.serves);
+    seen.retain(|seen| seen.id != id);
+    // The local membership may be outdated. If a leader is serving without this server, the other
+    // members must have a quorum.
+    let has_leader = seen.iter().any(|seen| seen.status.is_leader());
+    if !list.is_quorum(&serving(&seen)) && (may_vote || !has_leader || local.socket.is_none()) {
+        let faults = seen
+            .iter()
+            .filter_map(|member| Some(format!("; {} {}", member.id, member.status.fault()?)));
+        let message = format!(
+            "the other members have no quorum, so this host's data may be needed{}. Start them, \
+             check the network, or specify one with -s. If they are permanently lost, see zkctl \
+             cluster recover",
+            faults.collect::<String>()
+        );
+        return Err(Failure::new(exit::NO, message));
+    }
+
+    let change = Change { settings: with_list(&local, &list), id: Some(id), data: Data::SetAside };
+    change.check(&local)?;
+    let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
+    local.must_serve(ctx)?;
+    tell(ctx, &format!("server {id} has copied the leader's data and is serving"));
+    Ok(())
+}
+
+/// Sets the local server's data aside, and restarts it as an empty standalone server.
+pub fn reset(ctx: &mut Context<'_>, args: &Reset) -> Result<()> {
+    let local = Local::read(ctx, &args.local)?;
+    // Clients of the ensemble must not find an empty server at a member's address.
+    let change = Change::standalone(&local, Some(LOOPBACK), Data::SetAside);
+    change.check(&local)?;
+
+    remark(&format!(
+        "the server will start empty, and its data in {} will be set aside",
+        local.data.display()
+    ));
+    if let (Some(list), Some(id)) = (local.in_force(), local.id)
+        && list.servers.contains_key(&id)
+    {
+        remark(&format!(
+            "this host is server {id} of an ensemble, which may lose its quorum; if that ensemble \
+             is still in use and includes this server, run zkctl cluster remove {id} first"
+        ));
+    }
+    confirm(args.yes || args.local.dry_run)?;
+
+    let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
+    local.must_serve(ctx)?;
+    tell(ctx, "the server is empty and standalone");
+    Ok(())
+}

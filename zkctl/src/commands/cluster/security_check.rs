@@ -1,0 +1,135 @@
+//! Checks that this host's TLS and authentication settings are compatible with the other members.
+
+use std::io::{Read, Write};
+use std::time::Duration;
+
+use zk_wire::Code;
+use zk_wire::status::MemberStatus;
+
+use super::local::Local;
+use super::peers::{Other, is_just_recovered};
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::member_probe::Seen;
+use crate::session::client_session::{Conn, Target};
+use crate::session::context::Context;
+use crate::session::four_letter::connect;
+
+/// How long to wait for a reply from an election port.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A TLS handshake record that contains a ClientHello without a body.
+const EMPTY_CLIENT_HELLO: [u8; 9] = [22, 3, 3, 0, 4, 1, 0, 0, 0];
+const ALERT_RECORD_TYPE: u8 = 21;
+
+/// The security features that a member requires on connections from other members.
+#[derive(Clone, Copy)]
+struct PeerRequirements {
+    tls: bool,
+    sasl: bool,
+}
+
+impl PeerRequirements {
+    fn from_status(status: &MemberStatus) -> PeerRequirements {
+        PeerRequirements { tls: status.quorum_tls, sasl: status.quorum_sasl }
+    }
+}
+
+fn missing_protection(local: &Local<'_>, protection: &str) -> Failure {
+    let conf = local.args.conf.display();
+    let message =
+        format!("the members require {protection}, but {conf} does not; copy their settings first");
+    Failure::new(exit::NO, message)
+}
+
+/// Fails if this host would serve clients that the existing members reject.
+pub fn check_protection(ctx: &Context<'_>, local: &Local<'_>, is_tls_only: bool) -> Result<()> {
+    let target = &ctx.target;
+    let members_require_login = || {
+        let conn = Conn::open(&Target { auth: Vec::new(), sasl: None, ..target.clone() });
+        let error = conn.and_then(|conn| conn.stat("/").and_then(|_| conn.close())).err();
+        error.is_some_and(|failure| failure.code == Some(Code::SESSION_CLOSED_REQUIRE_SASL_AUTH))
+    };
+    let has_tls = local.secure_port().is_some() || local.settings.is_on("client.portUnification");
+    if !local.config.requires_login() && members_require_login() {
+        return Err(missing_protection(local, "a login"));
+    }
+    if !has_tls && is_tls_only { Err(missing_protection(local, "TLS")) } else { Ok(()) }
+}
+
+/// Fails if no serving member would accept this host's quorum TLS and SASL settings.
+pub fn check_quorum_settings(local: &Local<'_>, seen: &[Seen]) -> Result<()> {
+    let requirements: Vec<_> = seen
+        .iter()
+        .filter(|member| member.status.mode().is_some())
+        .map(|member| member.info.as_ref().map(PeerRequirements::from_status))
+        .collect();
+    check_requirements(local, &requirements)
+}
+
+/// Compares a new member's security settings with peers that may not have a quorum yet. Returns a
+/// warning for each difference that is not fatal.
+pub fn check_against(local: &Local<'_>, others: &[Other]) -> Result<Vec<String>> {
+    let has_tls = local.settings.is_on("sslQuorum");
+    let needed = others.iter().map(|other| match &other.info {
+        None if !has_tls && !other.serves && speaks_tls(&other.election) => {
+            Some(PeerRequirements { tls: true, sasl: false })
+        }
+        info => info.as_ref().map(PeerRequirements::from_status),
+    });
+    check_requirements(local, &Vec::from_iter(needed))?;
+
+    let mut warnings = Vec::new();
+    for Other { host, info, is_silent, .. } in others {
+        let reason = match info {
+            Some(info) if !info.requires_login || local.config.requires_login() => continue,
+            Some(info) if is_just_recovered(info.last_txn) => {
+                return Err(missing_protection(local, "a login"));
+            }
+            Some(_) => "requires a login",
+            None if *is_silent && local.is_plain() => {
+                "does not answer on the plaintext client port"
+            }
+            None => continue,
+        };
+        warnings.push(format!(
+            "{host} {reason}, so this host may accept clients that it rejects; use the same \
+             security settings on all members"
+        ));
+    }
+    Ok(warnings)
+}
+
+/// Detects a TLS port by sending an empty ClientHello, which a TLS server answers with an alert.
+fn speaks_tls(address: &str) -> bool {
+    let mut record_type = [0];
+    let exchange = connect(address, REPLY_TIMEOUT).and_then(|mut stream| {
+        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
+        stream.write_all(&EMPTY_CLIENT_HELLO)?;
+        stream.read_exact(&mut record_type)
+    });
+    exchange.is_ok() && record_type == [ALERT_RECORD_TYPE]
+}
+
+/// Fails if this host is incompatible with every member.
+///
+/// Members can differ while TLS or SASL is being enabled, so the check passes if one member is
+/// compatible or has unknown requirements.
+fn check_requirements(local: &Local<'_>, members: &[Option<PeerRequirements>]) -> Result<()> {
+    let all = |predicate: fn(PeerRequirements) -> bool| {
+        !members.is_empty() && members.iter().all(|member| member.is_some_and(predicate))
+    };
+    let tls = "sslQuorum";
+    let sasl = "quorum.auth.learnerRequireSasl";
+    let accepts_both = local.settings.is_on("portUnification");
+    let (key, required_value) = match (local.settings.is_on(tls), local.settings.is_on(sasl)) {
+        (false, _) if !accepts_both && all(|member| member.tls) => (tls, true),
+        (true, _) if !accepts_both && all(|member| !member.tls) => (tls, false),
+        (_, false) if all(|member| member.sasl) => (sasl, true),
+        _ => return Ok(()),
+    };
+
+    let conf = local.args.conf.display();
+    let message =
+        format!("the members need {key}={required_value} in {conf}; copy their settings first");
+    Err(Failure::new(exit::NO, message))
+}

@@ -1,0 +1,198 @@
+//! Combines a server's `zoo.cfg` and Java options in the way that ZooKeeper or zk-agent would.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use zk_config::ServerConfig;
+use zk_config::client::DEFAULT_PORT;
+use zk_config::hosts::is_wildcard;
+pub use zk_config::names::JAAS_FILE as JAAS;
+use zk_config::zookeeper::{self, is_path};
+pub use zk_config::zookeeper::{apache_passes_over, key_of_option, names_a_file};
+use zk_secure::sasl::jaas;
+use zk_wire::ensemble::Ensemble;
+use zk_wire::properties::Document;
+
+use super::newest_data::Program;
+use super::scripts::Scripts;
+use crate::base::zoo_cfg;
+use crate::ensemble::client_addresses::joined;
+
+/// The effective value of each key that is set. Paths are absolute, with symbolic links resolved.
+pub type InForce = BTreeMap<String, String>;
+
+/// Extracts the path from a setting's value. For the JAAS file, Java also accepts a URL and an
+/// extra leading `=`.
+pub fn path_of(key: &str, value: &str) -> PathBuf {
+    PathBuf::from(if key == JAAS { jaas::config_path(value) } else { value })
+}
+
+/// The configuration file and options that were discovered for a server.
+#[derive(Clone, Debug, Default)]
+pub struct Found {
+    pub file: Document,
+    /// The `-Dname=value` options. Only the last value of a repeated name is kept.
+    pub properties: Vec<(String, String)>,
+    /// Other JVM options.
+    pub options: Vec<String>,
+    /// The scripts that set the options.
+    pub scripts: Scripts,
+    /// The dynamic configuration file, if there is one.
+    pub dynamic: Option<Document>,
+    /// The server's working directory, if it is known.
+    pub folder: Option<PathBuf>,
+    /// Whether the options were read from the running process, and are therefore complete.
+    pub runs: bool,
+}
+
+impl Found {
+    /// Collects the settings of a running process.
+    pub fn of_process(file: Document, options: &[String], folder: &Path) -> Found {
+        let found = Found { file, folder: Some(folder.to_owned()), runs: true, ..Found::default() };
+        found.with(options.to_vec())
+    }
+
+    /// Collects the settings that a stopped server would start with.
+    pub fn of_scripts(file: Document, mut scripts: Scripts) -> Found {
+        let options = scripts.options();
+        Found { file, scripts, ..Found::default() }.with(options)
+    }
+
+    fn with(mut self, options: Vec<String>) -> Found {
+        for word in options {
+            match word.strip_prefix("-D").and_then(|text| text.split_once('=')) {
+                Some((name, value)) if self.scripts.doubt(name).is_none() => {
+                    self.properties.retain(|(existing, _)| existing != name);
+                    self.properties.push((name.to_owned(), value.to_owned()));
+                }
+                _ => self.options.push(word),
+            }
+        }
+        self
+    }
+
+    /// Returns the keys of `zoo.cfg` in order. A repeated key appears once, with its last value.
+    pub fn keys(&self) -> Vec<(&str, String)> {
+        let mut keys: Vec<&str> = Vec::new();
+        for (key, _) in self.file.entries() {
+            keys.retain(|existing| *existing != key);
+            keys.push(key);
+        }
+        keys.into_iter().map(|key| (key, self.file.path(key).unwrap_or_default())).collect()
+    }
+
+    /// Returns the value of the option `-Dname`.
+    pub fn property(&self, name: &str) -> Option<&str> {
+        self.properties
+            .iter()
+            .find(|(existing, _)| existing == name)
+            .map(|(_, value)| value.as_str())
+    }
+
+    /// Resolves a relative path against the server's working directory. Other values are returned
+    /// unchanged.
+    pub fn completed(&self, key: &str, value: &str) -> String {
+        if !is_path(key) || value.is_empty() {
+            return value.to_owned();
+        }
+        let path = path_of(key, value);
+        match &self.folder {
+            Some(folder) if path.is_relative() => folder.join(path).display().to_string(),
+            _ => value.to_owned(),
+        }
+    }
+
+    /// Returns the directory that `dataDir` or `dataLogDir` refers to. ZooKeeper decodes the path
+    /// as ISO-8859-1, so that spelling is tried before UTF-8.
+    pub fn directory(&self, key: &str) -> Option<PathBuf> {
+        let latin = PathBuf::from(self.completed(key, self.file.value(key)?));
+        let utf8 = PathBuf::from(self.completed(key, &self.file.path(key)?));
+        Some(if latin.join("version-2").is_dir() { latin } else { utf8 })
+    }
+
+    /// Returns the settings that take effect in `program`. If it reads a key from both sources,
+    /// `zoo.cfg` overrides the Java option.
+    pub fn in_force(&self, program: Program) -> InForce {
+        let is_agent = program == Program::ZkAgent;
+        let options = self.properties.iter().filter_map(|(name, value)| {
+            let key = if is_agent {
+                name.strip_prefix("zookeeper.").unwrap_or(name)
+            } else {
+                key_of_option(name)?
+            };
+            Some((key, value.clone()))
+        });
+        let keys = self.keys().into_iter().filter(|(key, _)| is_agent || !apache_passes_over(key));
+        let normalize = |(key, value): (&str, String)| {
+            let value = self.completed(key, value.trim());
+            let canonical =
+                if is_path(key) { path_of(key, &value).canonicalize().ok() } else { None };
+            (key.to_owned(), canonical.map_or(value, |path| path.display().to_string()))
+        };
+        let mut settings: InForce = options.chain(keys).map(normalize).collect();
+        settings.retain(|_, value| !value.is_empty());
+        settings
+    }
+
+    /// Returns the membership, or `None` if it is missing or invalid. An invalid membership is
+    /// reported by `check-config`.
+    pub fn members(&self) -> Option<Ensemble> {
+        zoo_cfg::listed(self.dynamic.as_ref().unwrap_or(&self.file)).ok().flatten()
+    }
+
+    /// Returns the address that local clients connect to, and whether it requires TLS.
+    pub fn address(&self, id: Option<i64>) -> (String, bool) {
+        let config = ServerConfig::of_document(Path::new("zoo.cfg"), &self.file);
+        let endpoints =
+            zookeeper::client_endpoints(&config, &self.members().unwrap_or_default(), id);
+        let (host, port) = endpoints
+            .iter()
+            .next()
+            .map_or(("::", DEFAULT_PORT), |endpoint| (&endpoint.host, endpoint.port));
+        let host = if is_wildcard(host) { "127.0.0.1" } else { host };
+        (joined(host, &port.to_string()), endpoints.tls_only().is_some())
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+
+    /// Builds the settings of a process whose working directory is `/srv`.
+    pub fn found(file: &str, options: &str) -> Found {
+        let options: Vec<String> = options.split_whitespace().map(str::to_owned).collect();
+        Found::of_process(Document::parse(file.as_bytes()).unwrap(), &options, Path::new("/srv"))
+    }
+
+    #[test]
+    fn each_program_reads_a_key_from_its_own_places() {
+        let found = found(
+            "jute.maxbuffer=1\nskipACL=no\nsasl.users=/u\nssl.keyStore.location=no-k\n",
+            "-Djute.maxbuffer=2 -Dzookeeper.skipACL=yes -Dzookeeper.portUnification=true \
+             -Djava.security.auth.login.config==file:no-j",
+        );
+        let text = |program| {
+            let lines =
+                found.in_force(program).into_iter().map(|(key, value)| format!("{key}={value}"));
+            lines.collect::<Vec<_>>().join(" ")
+        };
+        let jaas = format!("{JAAS}=/srv/no-j");
+        let store = "ssl.keyStore.location=/srv/no-k";
+        assert_eq!(text(Program::Apache), format!("{jaas} jute.maxbuffer=2 skipACL=no {store}"));
+        let ours = "jute.maxbuffer=1 portUnification=true sasl.users=/u skipACL=no";
+        assert_eq!(text(Program::ZkAgent), format!("{jaas} {ours} {store}"));
+    }
+
+    #[test]
+    fn the_address_is_in_the_own_line_or_in_keys() {
+        let address = |file, id| found(file, "").address(id);
+        let two = "\u{feff}server.1=a:1:2;[::1]:7\nserver.2 : b:1:2;0.0.0.0:2182\nclientPort=5\n";
+        assert_eq!(address(two, Some(2)), ("127.0.0.1:2182".to_owned(), false));
+        assert_eq!(address(two, Some(1)).0, "[0:0:0:0:0:0:0:1]:7");
+        let secure = "secureClientPort=2281\nsecureClientPortAddress=127.0.0.2\n";
+        assert_eq!(address(secure, None), ("127.0.0.2:2281".to_owned(), true));
+        let mut found = found("", "");
+        found.dynamic = Document::parse(b"server.3 = c:1:2:participant;\\\n 2183").ok();
+        assert_eq!(found.address(Some(3)).0, "127.0.0.1:2183");
+    }
+}

@@ -1,0 +1,396 @@
+//! Discovers the configuration, directories and address of a local server, without changing it.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use zk_config::keys::OPTION_VARIABLES;
+use zk_config::membership::DynamicSearch;
+use zk_wire::Zxid;
+use zk_wire::properties::Document;
+use zk_wire::status::{ServerMode, ServerStatus};
+
+use super::access_check::{Admission, Anonymous};
+use super::discovered_settings::Found;
+use super::files;
+use super::newest_data::Program;
+use super::plan::{self, Destination, Disposition, Plan, Row, Verdict, judgement};
+use super::process::Running;
+use super::scripts::Scripts;
+use super::units::Unit;
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::host::{self, of_file};
+use crate::base::zoo_cfg::{self, DYNAMIC};
+use crate::commands::tls;
+use crate::session::client_session::Target;
+use crate::session::context::Context;
+use crate::session::four_letter::{Answer, ask, ask_plain, connect};
+
+/// A file outside the configuration directory that Debian's init script also reads.
+const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
+
+/// The scripts next to `zoo.cfg` that set JVM options, in execution order. The first is Debian's,
+/// and the others are sourced by ZooKeeper's `bin/zkEnv.sh`.
+const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
+
+/// How long to wait for a server to reply.
+pub const ANSWER: Duration = Duration::from_secs(3);
+
+/// The information needed to find a server on this host.
+pub struct Search<'a> {
+    /// The server's `zoo.cfg`, or the directory that contains it.
+    pub conf: &'a Path,
+    pub program: Program,
+    /// A plaintext client address that overrides the configured address.
+    pub address: Option<&'a str>,
+    /// The command that stops the server, which may identify its systemd unit.
+    pub stop: &'a str,
+}
+
+/// The checks that the operator has chosen to override.
+#[derive(Clone, Copy)]
+pub struct Waived {
+    /// Whether to allow Java options that cannot be read or converted.
+    pub options: bool,
+    /// Whether to allow certificates that zk-agent rejects.
+    pub certificates: bool,
+}
+
+/// A ZooKeeper or zk-agent installation on this host.
+pub struct Source {
+    pub found: Found,
+    pub data: PathBuf,
+    pub log: PathBuf,
+    pub id: Option<i64>,
+    dynamic: Option<PathBuf>,
+    pub address: String,
+    /// Whether all client ports require TLS. If so, `srvr` is sent with zkctl's TLS options.
+    tls_alone: bool,
+    /// The process ID, if the server is running.
+    pid: Option<u32>,
+    /// An explanation and a suggested fix, if the running server's settings cannot be determined.
+    pub unknown: Option<String>,
+}
+
+/// Reads a stopped server's settings, including the options in its systemd unit and start scripts.
+fn read_stopped_settings(conf: &Path, file: Document, stop: &str) -> Result<Found> {
+    let conf_dir = host::parent(conf);
+    let unit = Unit::find(conf, stop);
+    let mut scripts = Scripts::new(&conf_dir.display().to_string());
+    if let Some(unit) = &unit {
+        unit.give(&mut scripts)?;
+    }
+
+    let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| conf_dir.join(name)).collect();
+    if conf_dir.starts_with("/etc/zookeeper") {
+        // This file overrides Debian's `environment` file, so it is read second.
+        files.insert(1, PathBuf::from(DEBIAN_DEFAULTS));
+    }
+    for file in files {
+        match std::fs::read(&file) {
+            // Comments may be in any encoding.
+            Ok(text) => {
+                scripts.read(&file.display().to_string(), &String::from_utf8_lossy(&text));
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            Err(error) => return Err(of_file(&file, &error)),
+        }
+    }
+    Ok(Found { folder: unit.and_then(|unit| unit.folder()), ..Found::of_scripts(file, scripts) })
+}
+
+/// Reads the dynamic configuration file and `myid`. Returns the data directory, the path of the
+/// dynamic configuration file and the server ID.
+fn locate(conf: &Path, found: &mut Found) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
+    let Some(data) = found.directory("dataDir") else {
+        let message = format!("{} has no dataDir; specify the server's zoo.cfg", conf.display());
+        return Err(Failure::new(exit::FAILED, message));
+    };
+    let dynamic = found.file.path(DYNAMIC).and_then(|path| {
+        DynamicSearch::Migration.find(&found.completed(DYNAMIC, &path), Some(conf))
+    });
+    found.dynamic = dynamic.as_deref().map(zoo_cfg::read).transpose()?;
+    let id = zoo_cfg::my_id(&data);
+    Ok((data, dynamic, id))
+}
+
+/// Builds a `zk-agent check-config` command that uses `options` and inherits no others.
+pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
+    let mut command = Command::new(agent);
+    command.arg("check-config").arg(file);
+    for (name, _) in OPTION_VARIABLES.iter() {
+        command.env_remove(name);
+    }
+
+    // Pass options in the environment, because any user can read a command line. An option that
+    // contains whitespace must be an argument, but it came from a command line anyway.
+    let (arguments, flags): (Vec<&str>, Vec<&str>) =
+        options.iter().map(String::as_str).partition(|option| option.contains(char::is_whitespace));
+    command.args(arguments).env("JVMFLAGS", flags.join(" "));
+    command
+}
+
+/// The fields of `srvr` that a migration uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Srvr {
+    pub mode: ServerMode,
+    pub znodes: Option<u64>,
+    pub zxid: Option<Zxid>,
+    pub program: Program,
+    /// The version number, such as `3.8.0`.
+    pub release: String,
+}
+
+impl Srvr {
+    /// Parses the reply to `srvr`. Returns `None` if the server is not serving.
+    pub fn parse(answer: Answer) -> Option<Srvr> {
+        let Answer::Text(text) = answer else { return None };
+        let status = ServerStatus::parse(&text);
+        let version = status.version.as_deref().unwrap_or_default();
+        let program = if status.is_zk_agent() { Program::ZkAgent } else { Program::Apache };
+        let release = version.chars().take_while(|c| c.is_ascii_digit() || *c == '.').collect();
+        Some(Srvr {
+            mode: status.mode?,
+            znodes: status.znodes,
+            zxid: status.zxid,
+            program,
+            release,
+        })
+    }
+
+    /// Fails if this ZooKeeper version cannot run in an ensemble with zk-agent. A standalone server
+    /// always passes, because zk-agent can read the files of any version.
+    pub fn check_release(&self, address: &str) -> Result<()> {
+        if self.program == Program::ZkAgent || self.mode == ServerMode::Standalone {
+            return Ok(());
+        }
+
+        let numbers: Vec<u32> =
+            self.release.split('.').map_while(|part| part.parse().ok()).collect();
+        let reason = match numbers[..] {
+            [3, 9, 3, ..] => "can lose transactions when it catches up (ZOOKEEPER-4925)",
+            [3, ..5, ..] | [3, 5, ..5, ..] => "cannot run in an ensemble with zk-agent",
+            _ => return Ok(()),
+        };
+        let message = format!(
+            "{address} runs release {}, which {reason}; upgrade ZooKeeper first, or stop all \
+             members and migrate each with --force",
+            self.release
+        );
+        Err(Failure::new(exit::NO, message))
+    }
+}
+
+impl Source {
+    /// Reads a server's configuration. The Java options come from its process if it is running, and
+    /// from its start scripts otherwise.
+    pub fn read(search: &Search<'_>) -> Result<Source> {
+        let conf =
+            &if search.conf.is_dir() { search.conf.join("zoo.cfg") } else { search.conf.into() };
+        let file = zoo_cfg::read(conf)?;
+        let mut file_only = Found { file: file.clone(), ..Found::default() };
+        let (_, _, id) = locate(conf, &mut file_only)?;
+        let expected = search.address.map_or_else(|| file_only.address(id).0, str::to_owned);
+
+        let running = Running::find(conf, &expected);
+        let process = running.as_ref().ok().and_then(Option::as_ref);
+        let process = process.filter(|process| process.program == search.program);
+        let mut found = match process {
+            Some(process) => Found::of_process(file, &process.options, &process.folder),
+            None if search.program == Program::Apache => {
+                read_stopped_settings(conf, file, search.stop)?
+            }
+            None => file_only,
+        };
+
+        let (data, dynamic, id) = locate(conf, &mut found)?;
+        let log = found.directory("dataLogDir").unwrap_or_else(|| data.clone());
+        if let Some(dir) = [&data, &log].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
+        {
+            let key = if *dir == data { "dataDir" } else { "dataLogDir" };
+            let message = format!(
+                "{key} {} is not a directory relative to the current directory; use an absolute \
+                 path",
+                dir.display()
+            );
+            return Err(Failure::new(exit::NO, message));
+        }
+        // In Debian's package, `myid` links to a file in `/etc` that initially contains
+        // instructions instead of a number.
+        if id.is_none() && found.members().is_some_and(|list| list.servers.len() > 1) {
+            let remedy = "write this server's ID (the N in server.N) to it";
+            let message = format!(
+                "{}: the file does not contain a number; {remedy}",
+                data.join("myid").display()
+            );
+            return Err(Failure::new(exit::NO, message));
+        }
+
+        let (address, tls_alone) = match search.address {
+            Some(address) => (address.to_owned(), false),
+            None => found.address(id),
+        };
+        let remedy = "or write its Java options into zoo.cfg and add --options-taken";
+        let unknown = match (&running, process.and_then(|process| process.other_conf(conf))) {
+            (Err(failure), _) => {
+                Some(format!("cannot read the running server's options: {failure}, {remedy}"))
+            }
+            (_, Some(other)) => {
+                let alternative = if search.address.is_some() {
+                    ", or name the member with this myid first"
+                } else {
+                    ""
+                };
+                Some(format!(
+                    "the server at {address} runs with {}; specify that file{alternative}",
+                    other.display()
+                ))
+            }
+            (Ok(None), _) if connect(&address, ANSWER).is_ok() => Some(format!(
+                "the process at {address} was not found; run this command as root on its host or \
+                 in its container, {remedy}"
+            )),
+            _ => None,
+        };
+        let pid = process.map(|process| process.pid);
+        Ok(Source { found, data, log, id, dynamic, address, tls_alone, pid, unknown })
+    }
+
+    /// Plans zk-agent's configuration, and validates it with `zk-agent check-config`.
+    pub fn plan(
+        &self,
+        agent: &Path,
+        destination: Option<&Destination>,
+        waived: Waived,
+    ) -> Result<Plan> {
+        // Keep the directory private, because the trial configuration may contain passwords.
+        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        let work_dir =
+            tempfile::Builder::new().prefix("zkctl-migrate-").permissions(private).tempdir()?;
+        let mut plan = plan::plan(&self.found, destination, &mut |file| {
+            self.check_config(agent, file, work_dir.path())
+        })?;
+        files::check_super_user(&mut plan, &self.found);
+
+        let (disposition, alternative) = if waived.certificates {
+            (Disposition::Changed, "")
+        } else {
+            (Disposition::Unsupported, ", or add --force")
+        };
+        for (key, reason) in tls::refused_in(&plan.file) {
+            plan.mark(&key, disposition, &format!("{reason}{alternative}"));
+        }
+        if let Some(reason) = &self.unknown {
+            plan.rows.push(Row::new("Java options", "", Disposition::Unknown, reason));
+        }
+        for row in &mut plan.rows {
+            if waived.options && row.disposition == Disposition::Unknown {
+                row.disposition = Disposition::Ignored;
+                row.remark = "skipped because of --options-taken".to_owned();
+            }
+        }
+        Ok(plan)
+    }
+
+    /// Runs `check-config` on a file, with a temporary directory as its dataDir.
+    fn check_config(&self, agent: &Path, file: &Document, work_dir: &Path) -> Result<Verdict> {
+        let mut file = file.clone();
+        let path = work_dir.join("zoo.cfg");
+        // Append the overrides, so that the other keys keep their line numbers.
+        let mut overrides = Document::default();
+        overrides.set("dataDir", &work_dir.display().to_string());
+        if let Some(members) = &self.found.dynamic {
+            let copy = work_dir.join("zoo.cfg.dynamic.0");
+            host::write_like(&copy, &members.bytes(), &copy)?;
+            overrides.set(DYNAMIC, &copy.display().to_string());
+        }
+        file.add_comment("#");
+        host::write_like(&path, &[file.bytes(), overrides.bytes()].concat(), &path)?;
+        if let Some(id) = self.id {
+            host::write(&work_dir.join("myid"), &format!("{id}\n"))?;
+        }
+
+        let output = host::run(&mut check_config(agent, &path, &[]))?;
+        Ok(match judgement(&path, output.code, &output.out, &output.error) {
+            Verdict::Taken(mut warnings) => {
+                warnings.retain(|(key, _)| overrides.value(key).is_none());
+                Verdict::Taken(warnings)
+            }
+            refused => refused,
+        })
+    }
+
+    /// Records the server's current access rules, for comparison with a new server that reads
+    /// `conf`.
+    pub fn admission(&self, ctx: &Context<'_>, conf: &Path) -> Admission {
+        let tls = if self.tls_alone { ctx.target.tls.clone() } else { None };
+        let target = Target { servers: self.address.clone(), tls, ..ctx.target.clone() };
+        let anonymous =
+            if self.srvr().is_some() { Anonymous::of(&target) } else { Anonymous::default() };
+        Admission { target, anonymous, conf: conf.to_owned(), wanted: None }
+    }
+
+    /// Sends `srvr` to whichever program is listening on the server's address.
+    pub fn srvr(&self) -> Option<Srvr> {
+        let ask = if self.tls_alone { ask } else { ask_plain };
+        Srvr::parse(ask(&self.address, "srvr", ANSWER))
+    }
+
+    /// Checks that zkctl has the TLS options needed to query the new server. Without them, a
+    /// successful migration would be reverted.
+    pub fn may_be_asked(&self, ctx: &Context<'_>) -> Result<()> {
+        if !self.tls_alone || ctx.target.tls.is_some() {
+            return Ok(());
+        }
+        let message = format!(
+            "migrate: {} accepts only TLS; specify --ca and --cert, and add --any-name if the \
+             server's certificate does not contain this address",
+            self.address
+        );
+        Err(Failure::usage(message))
+    }
+
+    /// Returns notes and warnings for the operator.
+    pub fn remarks(&self) -> Vec<String> {
+        let mut remarks = Vec::new();
+        for path in [&self.data, &self.log] {
+            if path.starts_with("/tmp") || path.starts_with("/var/tmp") {
+                let message = "a reboot or a cleanup job may empty this directory; the data will \
+                               be copied to a safe place";
+                remarks.push(format!("{}: {message}", path.display()));
+                break;
+            }
+        }
+        remarks.push(match self.pid {
+            Some(pid) => format!("the Java options are taken from the running process {pid}"),
+            None if self.found.properties.is_empty() && self.found.options.is_empty() => {
+                "the server is stopped, and no Java options were found in a systemd unit or in \
+                 the scripts next to zoo.cfg; if it gets options in another way, for example to \
+                 require a login, start it first"
+                    .to_owned()
+            }
+            None => "the Java options are taken from the systemd unit and the scripts next to \
+                     zoo.cfg"
+                .to_owned(),
+        });
+        if let Some(path) = &self.dynamic {
+            remarks.push(format!("the membership is read from {}", path.display()));
+        }
+        if !self.data.join("version-2").is_dir() {
+            remarks.push(format!(
+                "{} has no version-2 directory, so there is no data yet",
+                self.data.display()
+            ));
+        }
+        remarks
+    }
+
+    /// Returns the path for zk-agent's dynamic configuration file, which ends with the membership
+    /// version.
+    pub fn dynamic_to(&self, to: &Path) -> Option<PathBuf> {
+        let name = self.dynamic.as_ref()?.file_name()?.to_string_lossy().into_owned();
+        let version = name.rsplit_once('.').map_or("", |(_, version)| version);
+        let version = if u64::from_str_radix(version, 16).is_ok() { version } else { "0" };
+        Some(PathBuf::from(format!("{}.dynamic.{version}", to.display())))
+    }
+}

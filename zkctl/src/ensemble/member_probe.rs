@@ -1,0 +1,358 @@
+//! Queries the state of an ensemble's members through their client ports.
+//!
+//! An address may be a guess or may lead to a different server, so each response is attributed to
+//! the member that actually sent it. zk-agent reports its ID in response to the word `self`. Other
+//! servers are identified by opening a session, because the high byte of a session ID is the low
+//! byte of the server ID. Neither method needs a login or a whitelist entry.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use zk_wire::Zxid;
+use zk_wire::ensemble::{Ensemble, Server};
+use zk_wire::status::{MemberStatus, ServerMode, ServerStatus};
+use zkclient::Tls;
+use zkclient::security::Security;
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::ensemble::client_addresses::ClientAddresses;
+use crate::output::printer::printable;
+use crate::session::client_session::{Conn, Target, addresses};
+use crate::session::context::Context;
+use crate::session::four_letter::{Answer, NoAnswer, ask_by};
+use crate::session::secure;
+
+/// The maximum time to wait for a response. A slower server is treated as unreachable.
+const RESPONSE_TIMEOUT_MS_MAX: u64 = 3000;
+
+/// The timeout of the session that identifies a server. It is short, because closing the session
+/// may require a login.
+const SESSION_TIMEOUT_MS: i32 = 6000;
+
+/// A server's state, based on its response to `srvr`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// The server is serving. `reported` is `None` if only the leader has confirmed this.
+    Serves { mode: ServerMode, zxid: Zxid, reported: Option<Box<ServerStatus>> },
+    /// The server responded, but does not count toward a quorum.
+    Not(ServerFault),
+    /// The server did not respond.
+    Silent(NoAnswer),
+}
+
+impl Status {
+    /// Interprets a response to `srvr`.
+    pub fn of(answer: &Answer) -> Status {
+        let reported = match answer {
+            Answer::Text(text) => ServerStatus::parse(text),
+            Answer::NotServing => return Status::Not(ServerFault::NotServing),
+            Answer::Forbidden => return Status::Not(ServerFault::SrvrForbidden),
+            Answer::Unreached(reason) => return Status::Silent(reason.clone()),
+        };
+        if let Some(trouble) = &reported.trouble {
+            return Status::Not(ServerFault::Unhealthy(printable(trouble)));
+        }
+        match (reported.mode, reported.zxid) {
+            (Some(mode), Some(zxid)) if mode != ServerMode::ReadOnly => {
+                Status::Serves { mode, zxid, reported: Some(Box::new(reported)) }
+            }
+            (Some(mode), _) => Status::Not(ServerFault::InMode(mode)),
+            (None, _) => Status::Not(ServerFault::NoMode),
+        }
+    }
+
+    /// Returns the server's mode if it is serving.
+    pub fn mode(&self) -> Option<ServerMode> {
+        if let Status::Serves { mode, .. } = self { Some(*mode) } else { None }
+    }
+
+    pub fn is_leader(&self) -> bool {
+        self.mode() == Some(ServerMode::Leader)
+    }
+
+    /// Explains why the server does not count toward a quorum.
+    pub fn fault(&self) -> Option<String> {
+        match self {
+            Status::Serves { .. } => None,
+            Status::Not(fault) => Some(fault.to_string()),
+            Status::Silent(reason) => Some(format!("not reached: {reason}")),
+        }
+    }
+}
+
+/// The reason why a running server does not count toward a quorum. Its `Display` output is meant to
+/// follow the server's name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ServerFault {
+    NotServing,
+    SrvrForbidden,
+    NoMode,
+    /// The server is read-only, or has reported this mode without a zxid.
+    InMode(ServerMode),
+    /// The server's data cannot be trusted, for this reason.
+    Unhealthy(String),
+    /// The leader does not report the server as up to date.
+    NotSynced,
+}
+
+impl ServerFault {
+    /// Returns the short form for a table cell.
+    pub fn label(&self) -> String {
+        match self {
+            ServerFault::NotServing => "does not serve".to_owned(),
+            ServerFault::SrvrForbidden => "forbids srvr".to_owned(),
+            ServerFault::NoMode => "does not say its mode".to_owned(),
+            ServerFault::InMode(mode) => mode.to_string(),
+            ServerFault::Unhealthy(trouble) => format!("unhealthy: {trouble}"),
+            ServerFault::NotSynced => "not in sync with the leader".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for ServerFault {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = match self {
+            ServerFault::NotServing | ServerFault::SrvrForbidden | ServerFault::NoMode => "",
+            ServerFault::InMode(_) | ServerFault::Unhealthy(_) | ServerFault::NotSynced => "is ",
+        };
+        write!(out, "{verb}{}", self.label())
+    }
+}
+
+/// The observed state of one member.
+#[derive(Clone, Debug)]
+pub struct Seen {
+    pub id: i64,
+    /// The member's client address, or `None` if every known address leads to another server.
+    pub address: Option<String>,
+    pub status: Status,
+    pub info: Option<MemberStatus>,
+}
+
+/// The responses from the server at one address.
+pub struct Reply {
+    pub status: Status,
+    pub info: Option<MemberStatus>,
+    /// The ID of the session that was opened to identify the server.
+    session: Option<i64>,
+}
+
+impl Reply {
+    /// Returns whether the reply could be from member `id`. A session ID matches every server ID
+    /// with the same low byte.
+    fn may_be_from(&self, id: i64) -> bool {
+        match &self.info {
+            Some(info) => !info.is_standalone() && info.id == id,
+            None => self.session.is_some_and(|session| (session >> 56) & 0xff == id & 0xff),
+        }
+    }
+
+    /// Returns the ID of the member that sent the reply, if exactly one member matches.
+    pub fn member(&self, ensemble: &Ensemble) -> Option<i64> {
+        let mut ids = ensemble.servers.keys().filter(|id| self.may_be_from(**id));
+        match (ids.next(), ids.next()) {
+            (Some(id), None) => Some(*id),
+            _ => None,
+        }
+    }
+}
+
+/// The connection settings for querying members through their client ports.
+pub struct Survey {
+    target: Target,
+    security: Security,
+    /// Candidate member addresses. Their ports also serve as guesses for the other members.
+    named: Vec<String>,
+}
+
+impl Survey {
+    /// Creates a prober that uses the servers and credentials from the command line.
+    pub fn new(ctx: &Context<'_>) -> Result<Survey> {
+        let call_timeout_ms = ctx.target.call_timeout_ms.min(RESPONSE_TIMEOUT_MS_MAX);
+        let target = Target {
+            call_timeout_ms,
+            session_timeout_ms: SESSION_TIMEOUT_MS,
+            ..ctx.target.clone()
+        };
+        Ok(Survey { named: addresses(&target.servers)?, target, security: secure::security() })
+    }
+
+    /// Replaces the candidate addresses from `-s`.
+    pub fn near(self, named: &[String]) -> Survey {
+        Survey { named: named.to_vec(), ..self }
+    }
+
+    /// Replaces the TLS settings from the command line.
+    pub fn with_tls(mut self, tls: Tls) -> Result<Survey> {
+        let security = Security::open(Some(&tls), None);
+        self.security = security.map_err(|error| Failure::new(exit::FAILED, error.to_string()))?;
+        self.target.tls = Some(tls);
+        Ok(self)
+    }
+
+    /// Returns the timeout for a single response.
+    pub fn limit(&self) -> Duration {
+        Duration::from_millis(self.target.call_timeout_ms)
+    }
+
+    /// Queries the state and identity of the server at `address`.
+    pub fn ask(&self, address: &str) -> Reply {
+        let ask = |word| ask_by(self.security.clone(), address, word, self.limit());
+        let status = Status::of(&ask("srvr"));
+        let may_be_zk_agent = match &status {
+            Status::Serves { reported, .. } => {
+                reported.as_ref().is_some_and(|status| status.is_zk_agent())
+            }
+            Status::Not(_) => true,
+            Status::Silent(_) => false,
+        };
+        let info = if may_be_zk_agent && let Answer::Text(text) = ask("self") {
+            MemberStatus::parse(&text)
+        } else {
+            None
+        };
+
+        let is_unknown =
+            info.is_none() && status.mode().is_some_and(|mode| mode != ServerMode::Standalone);
+        let session = if is_unknown { self.session(address) } else { None };
+        Reply { status, info, session }
+    }
+
+    fn session(&self, address: &str) -> Option<i64> {
+        let conn =
+            Conn::open(&Target { servers: address.to_owned(), ..self.target.clone() }).ok()?;
+        let id = conn.id();
+        // If closing fails, the session expires on its own.
+        let _ = conn.close();
+        Some(id)
+    }
+
+    /// Returns the address at which a member is expected to serve clients.
+    pub fn address_of(&self, server: &Server) -> String {
+        self.resolver().of(server)
+    }
+
+    fn resolver(&self) -> ClientAddresses {
+        ClientAddresses::new(&self.named).with_tls(self.security.has_tls())
+    }
+
+    /// Queries all members in parallel, and returns their states ordered by ID.
+    pub fn members(&self, ensemble: &Ensemble) -> Vec<Seen> {
+        let resolver = self.resolver();
+        let expected: BTreeMap<i64, String> =
+            ensemble.servers.iter().map(|(id, server)| (*id, resolver.of(server))).collect();
+        let mut targets: BTreeSet<&String> = expected.values().collect();
+        if targets.len() < expected.len()
+            || ensemble.servers.values().any(|server| resolver.guesses(server))
+        {
+            targets.extend(&self.named);
+        }
+
+        let targets = Vec::from_iter(targets.into_iter().cloned());
+        let replies = in_parallel(&targets, |address| self.ask(address));
+        let replies = targets.into_iter().zip(replies).collect();
+        expected.keys().map(|id| attribute_reply(*id, ensemble, &expected, &replies)).collect()
+    }
+}
+
+/// Finds the reply that came from member `id`. `replies` must contain every address in `expected`.
+fn attribute_reply(
+    id: i64,
+    ensemble: &Ensemble,
+    expected: &BTreeMap<i64, String>,
+    replies: &BTreeMap<String, Reply>,
+) -> Seen {
+    let address = &expected[&id];
+    let reply = &replies[address];
+    let is_shared = expected.values().filter(|other| *other == address).count() > 1;
+    let is_anonymous = reply.info.is_none() && reply.session.is_none();
+
+    let matched = if !is_shared && reply.may_be_from(id) {
+        Some((address, reply))
+    } else {
+        match replies.iter().find(|(_, other)| other.member(ensemble) == Some(id)) {
+            None if is_anonymous && reply.status.fault().is_some() => Some((address, reply)),
+            identified => identified,
+        }
+    };
+    if let Some((address, Reply { status, info, .. })) = matched {
+        return Seen {
+            id,
+            address: Some(address.clone()),
+            status: status.clone(),
+            info: info.clone(),
+        };
+    }
+
+    let reason = match (reply.status.mode(), reply.member(ensemble)) {
+        (Some(ServerMode::Standalone), _) => "is a standalone server".to_owned(),
+        (_, Some(other)) => format!("is server {other}; list each member's client port in -s"),
+        _ if is_anonymous => "does not accept sessions, so its ID is unknown".to_owned(),
+        _ => "is another server".to_owned(),
+    };
+    let status = Status::Silent(NoAnswer::Other(format!("{address} {reason}")));
+    Seen { id, address: None, status, info: None }
+}
+
+/// Returns the IDs of the members that are serving.
+pub fn serving(members: &[Seen]) -> BTreeSet<i64> {
+    members.iter().filter(|member| member.status.mode().is_some()).map(|member| member.id).collect()
+}
+
+/// Runs `query` for all items in parallel, and returns the results in the same order.
+pub fn in_parallel<T: Sync, R: Send>(items: &[T], query: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = items.iter().map(|item| scope.spawn(|| query(item))).collect();
+        threads
+            .into_iter()
+            .map(|thread| thread.join().expect("query threads do not panic"))
+            .collect()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::zoo_cfg::parse_members;
+
+    fn status(text: &str) -> Status {
+        Status::of(&Answer::Text(text.to_owned()))
+    }
+
+    /// Returns the members that count as serving. Each input tuple contains a member's ID, its
+    /// expected address, and the ID of the server that actually responds there.
+    fn counted(members: &[(i64, &str, Option<i64>)]) -> Vec<i64> {
+        let list: String = members.iter().map(|(id, ..)| format!("server.{id}=h:1:2\n")).collect();
+        let ensemble = parse_members(&list).unwrap().unwrap();
+        let mut expected = BTreeMap::new();
+        let mut replies = BTreeMap::new();
+        for (id, address, responder) in members {
+            let status = status("Zxid: 0x1\nMode: follower");
+            let session = responder.map(|id| id << 56);
+            expected.insert(*id, address.to_string());
+            replies.insert(address.to_string(), Reply { status, info: None, session });
+        }
+        let seen = expected.keys().map(|id| attribute_reply(*id, &ensemble, &expected, &replies));
+        serving(&seen.collect::<Vec<_>>()).into_iter().collect()
+    }
+
+    #[test]
+    fn an_answer_counts_for_the_member_that_gave_it() {
+        assert_eq!(counted(&[(1, "a", Some(2)), (2, "a", Some(2)), (3, "a", Some(2))]), [2]);
+        assert_eq!(counted(&[(1, "a", Some(1)), (2, "alias", Some(1)), (3, "c", None)]), [1]);
+        assert_eq!(counted(&[(1, "a", Some(2)), (2, "b", Some(1)), (3, "c", Some(9))]), [1, 2]);
+        assert_eq!(counted(&[(1, "a", Some(1)), (257, "b", Some(1))]), [1, 257]);
+        assert!(counted(&[(1, "a", Some(1)), (257, "a", Some(1))]).is_empty());
+    }
+
+    #[test]
+    fn a_server_that_only_reads_or_is_in_trouble_does_not_serve() {
+        assert_eq!(status("Zxid: 0x2\nMode: leader\n").mode(), Some(ServerMode::Leader));
+        assert_eq!(status("Zxid: 0x2\nMode: read-only\n").fault().unwrap(), "is read-only");
+        assert_eq!(
+            status("Zxid: 0x2\nMode: leader\nTrouble: x").fault().unwrap(),
+            "is unhealthy: x"
+        );
+    }
+}

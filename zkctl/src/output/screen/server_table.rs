@@ -1,0 +1,120 @@
+//! A live table that combines rows from several independently polled servers.
+//!
+//! Stale values are never shown as current. If a server stops responding, its rows are replaced and
+//! a notice appears below the table.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::line::Line;
+use super::poller::Poller;
+use super::sortable_table::Grid;
+use super::terminal::Size;
+use crate::base::failure::Result;
+use crate::output::style::Tone;
+
+/// The result of polling one server.
+#[derive(Clone, Debug, Default)]
+pub struct Found {
+    pub rows: Vec<Vec<Value>>,
+    /// A notice to show below the table.
+    pub remark: Option<String>,
+    /// Whether the server failed to respond.
+    pub is_unreached: bool,
+}
+
+struct PolledServer {
+    server: String,
+    poller: Poller<Found>,
+    latest: Found,
+    /// The rows to show while the server is not responding.
+    placeholder_rows: Vec<Vec<Value>>,
+    silent_s: Option<u64>,
+}
+
+/// A table that is kept up to date by polling servers.
+pub struct Board {
+    /// The rows of all servers.
+    pub grid: Grid,
+    interval: Duration,
+    sources: Vec<PolledServer>,
+}
+
+impl Board {
+    /// Creates an empty table. Servers that are added later are polled every `interval`.
+    pub fn new(grid: Grid, interval: Duration) -> Board {
+        Board { grid, interval, sources: Vec::new() }
+    }
+
+    /// Starts polling a server in the background.
+    pub fn add(
+        &mut self,
+        server: &str,
+        placeholder_rows: Vec<Vec<Value>>,
+        mut poll: impl FnMut() -> Found + Send + 'static,
+    ) -> Result<()> {
+        let poller = Poller::start(self.interval, move || {
+            let latest = poll();
+            let has_answered = !latest.is_unreached;
+            (latest, has_answered)
+        })?;
+        self.sources.push(PolledServer {
+            server: server.to_owned(),
+            poller,
+            latest: Found::default(),
+            placeholder_rows,
+            silent_s: None,
+        });
+        Ok(())
+    }
+
+    /// Returns the number of polls that the slowest server has completed.
+    pub fn rounds(&self) -> u64 {
+        self.sources.iter().map(|source| source.poller.rounds()).min().unwrap_or(0)
+    }
+
+    fn refresh(&mut self) {
+        let mut is_changed = false;
+        for source in &mut self.sources {
+            let silent_s = source.poller.silent_s();
+            is_changed |= silent_s.is_some() != source.silent_s.is_some();
+            source.silent_s = silent_s;
+            if let Some(latest) = source.poller.take_result() {
+                source.latest = latest;
+                is_changed = true;
+            }
+        }
+        if is_changed {
+            let rows = self.sources.iter().flat_map(|source| match source.hung_seconds() {
+                Some(_) => &source.placeholder_rows,
+                None => &source.latest.rows,
+            });
+            self.grid.fill(rows.cloned().collect());
+        }
+    }
+
+    /// Renders the latest results, followed by any notices.
+    pub fn lines(&mut self, size: Size) -> Vec<Line> {
+        self.refresh();
+        let remarks = self.sources.iter().filter_map(|source| match source.hung_seconds() {
+            Some(seconds) => {
+                let text = format!("{} has not answered for {seconds} s", source.server);
+                Some(Line::of(Tone::Bad, &text))
+            }
+            None => source.latest.remark.as_ref().map(|text| Line::of(Tone::Notice, text)),
+        });
+        let remarks: Vec<Line> = remarks.take(size.rows / 3).collect();
+        let mut lines = self.grid.lines(Size { rows: size.rows - remarks.len(), ..size });
+        lines.extend(remarks);
+        lines
+    }
+}
+
+impl PolledServer {
+    /// Returns how long the server has been unresponsive, unless the latest result already reports
+    /// it as unreachable.
+    fn hung_seconds(&self) -> Option<u64> {
+        if self.latest.is_unreached { None } else { self.silent_s }
+    }
+}

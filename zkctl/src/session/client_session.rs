@@ -1,0 +1,582 @@
+//! Wraps a client library session, adding the operation and path to its errors.
+//!
+//! Paths are validated before they are sent. Watch events are queued until
+//! [`ClientSession::next_event`] takes them. That method also reports a lost session.
+
+use std::cell::{OnceCell, RefCell};
+use std::sync::Once;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+use zk_wire::path::check;
+use zk_wire::request::ReconfigRequest;
+use zk_wire::{Acl, Code, Stat};
+use zkclient::call::{Call, Encode};
+use zkclient::calls::{self, AddWatchMode, Mode, WatcherType};
+use zkclient::hosts::{ConnectString, repeated_chroot_warning};
+use zkclient::multi::{self, Outcome, Write};
+use zkclient::{Client, Error, Sasl, Settings, Tls};
+
+use crate::base::failure::{Failure, Result, exit};
+use crate::base::{error_messages, interrupt};
+use crate::session::connect_diagnosis::{self, nobody};
+use crate::session::diagnosis::{Request, explain};
+use crate::session::event_feed::{Event, Feed, Tap};
+use crate::session::interruptible;
+
+/// The default value of `--servers`.
+pub const SERVERS: &str = "localhost:2181";
+
+/// The time to wait for a session before checking whether any server is listening.
+const INITIAL_WAIT_MS: u64 = 250;
+
+/// The settings for opening a session.
+#[derive(Clone, Debug)]
+pub struct Target {
+    /// The connection string, such as `host:port,host:port/chroot`.
+    pub servers: String,
+    /// The session timeout to request from the server.
+    pub session_timeout_ms: i32,
+    /// The timeout for connecting and for each request.
+    pub call_timeout_ms: u64,
+    /// The identities to add to the session, as pairs of scheme and credentials.
+    pub auth: Vec<(String, Vec<u8>)>,
+    pub tls: Option<Tls>,
+    pub sasl: Option<Sasl>,
+}
+
+/// An open session with a server or ensemble.
+pub struct Conn {
+    client: Client,
+    /// The default feed, which receives the events of watches that do not have their own.
+    feed: Feed,
+    pub(super) target: Target,
+    /// A second session that logs in as `zkctl-copy`. It is opened on first use.
+    pub(super) copy_session: OnceCell<Box<Conn>>,
+    /// The identities that were added, without their passwords.
+    users: RefCell<Vec<String>>,
+    /// The identity of a SASL password login. It is derived locally, because servers before 3.7
+    /// close the connection when they receive `whoAmI`.
+    login: Option<String>,
+}
+
+/// A handle for the reply to a pipelined request.
+pub struct Pending<R> {
+    operation: &'static str,
+    path: String,
+    receiver: Receiver<zkclient::Result<R>>,
+}
+
+impl<R> Pending<R> {
+    /// Waits until the reply arrives or the request times out.
+    pub fn wait(self) -> Result<R> {
+        let reply = interrupt::receive(&self.receiver)?.unwrap_or(Err(Error::Closing));
+        reply.map_err(|error| Failure::of(self.operation, &self.path, &error))
+    }
+}
+
+/// Returns the addresses in a connection string, adding the default port and dropping the chroot.
+pub fn addresses(servers: &str) -> Result<Vec<String>> {
+    if let Some(remedy) = error_messages::of_list(servers) {
+        return Err(Failure::usage(format!("servers {servers:?}: {remedy}")));
+    }
+    let parsed = ConnectString::parse(servers)
+        .map_err(|error| Failure::usage(format!("{error}; write host:port,...")))?;
+    Ok(parsed.hosts.iter().map(ToString::to_string).collect())
+}
+
+/// Warns if the connection string repeats the chroot. The warning is printed only once, because a
+/// command may open many sessions.
+fn warn_of_repeated_chroot(chroot: &str) {
+    static WARNED: Once = Once::new();
+    if let Some(warning) = repeated_chroot_warning(chroot) {
+        WARNED.call_once(|| crate::output::printer::remark(&warning));
+    }
+}
+
+fn checked(path: &str) -> Result<&str> {
+    check(path).map_err(|error| Failure::path(path, error))?;
+    Ok(path)
+}
+
+fn login(target: &Target) -> Option<String> {
+    match &target.sasl {
+        Some(zkclient::Sasl::Digest { user, .. }) => Some(format!("sasl:{user}")),
+        _ => None,
+    }
+}
+
+impl Conn {
+    /// Connects to one of the servers and authenticates.
+    pub fn open(target: &Target) -> Result<Conn> {
+        Conn::open_named(target, "-s or ZKCTL_SERVERS")
+    }
+
+    /// Opens a session like [`Self::open`]. Error messages refer to `option` as the way to select
+    /// other servers.
+    pub fn open_named(target: &Target, option: &'static str) -> Result<Conn> {
+        let target = target.clone();
+        interrupt::aside(move || Conn::open_blocking(&target, option))?
+    }
+
+    fn open_blocking(target: &Target, option: &str) -> Result<Conn> {
+        let hosts = addresses(&target.servers)?;
+        let to_failure = |error: Error| Failure::of("servers", &target.servers, &error);
+        let feed = Feed::default();
+        let settings = Settings {
+            servers: target.servers.clone(),
+            session_timeout_ms: target.session_timeout_ms,
+            call_timeout_ms: target.call_timeout_ms,
+            watcher: Some(feed.watcher.clone()),
+            tls: target.tls.clone(),
+            sasl: target.sasl.clone(),
+            ..Settings::default()
+        };
+        let client = Client::open(settings).map_err(to_failure)?;
+        warn_of_repeated_chroot(client.chroot());
+
+        let limit = Duration::from_millis(target.call_timeout_ms);
+        let mut connected = client.wait_connected(target.call_timeout_ms.min(INITIAL_WAIT_MS));
+        // If the TLS handshake failed with the only server, retrying will not help.
+        let is_hopeless = matches!(connected, Err(Error::NoSession { .. })) && hosts.len() == 1;
+        let is_timeout = |error: &Error| error.code() == Code::OPERATION_TIMEOUT;
+        if connected.as_ref().is_err_and(is_timeout) && !is_hopeless {
+            // The library would keep retrying until the timeout, so report unreachable servers now.
+            if let Some(reason) = nobody(&hosts, limit) {
+                let uses_default_port = hosts.iter().all(|host| host.ends_with(":2181"));
+                let hint = if target.tls.is_some() && uses_default_port {
+                    "; TLS is usually on port 2281"
+                } else {
+                    ""
+                };
+                let remedy = error_messages::other_servers(option);
+                let message = format!("no server reached: {reason}; {remedy}{hint}");
+                return Err(Failure::new(exit::NOT_REACHED, message));
+            }
+            // Keep waiting, because an election may finish soon. On a terminal, explain the delay.
+            if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
+                let reason = connect_diagnosis::reasons(&hosts, limit);
+                if !client.state().is_connected() {
+                    crate::output::printer::remark(&format!(
+                        "{reason}; trying for {} s",
+                        limit.as_secs()
+                    ));
+                }
+            }
+            connected = client.wait_connected(target.call_timeout_ms);
+        }
+
+        match connected {
+            Ok(()) => {}
+            Err(Error::Timeout { .. }) => {
+                let reason = connect_diagnosis::reasons(&hosts, limit);
+                let message = format!("no session: {reason}; see zkctl health, or change {option}");
+                return Err(Failure::new(exit::TIMEOUT, message));
+            }
+            Err(error @ Error::NoSession { code, .. }) => {
+                let is_refused = code == Code::AUTH_FAILED;
+                let exit = if is_refused { exit::NO_AUTH } else { exit::NOT_REACHED };
+                return Err(Failure::new(exit, format!("servers {}: {error}", target.servers)));
+            }
+            Err(error) => return Err(Failure { exit: exit::NOT_REACHED, ..to_failure(error) }),
+        }
+
+        let conn = Conn {
+            client,
+            feed,
+            target: target.clone(),
+            copy_session: OnceCell::new(),
+            users: RefCell::default(),
+            login: login(target),
+        };
+        for (scheme, credential) in &target.auth {
+            conn.auth(scheme, credential)?;
+        }
+        Ok(conn)
+    }
+
+    /// Converts a request's error into a failure, querying the server for a more specific cause.
+    fn diagnose(&self, request: Request<'_>, error: &Error) -> Failure {
+        let users: Vec<String> = self.login.iter().chain(&*self.users.borrow()).cloned().collect();
+        explain(&self.client, self.servers(), &users, request, error)
+    }
+
+    /// Runs a call that changes data, and diagnoses its failure.
+    fn write<R: Send + 'static>(
+        &self,
+        request: Request<'_>,
+        call: Call<'_, R, impl Encode>,
+    ) -> Result<R> {
+        interruptible::write(&self.client, call).map_err(|error| self.diagnose(request, &error))
+    }
+
+    /// Runs a call that changes no data, and diagnoses its failure. If the call sets a watch, the
+    /// events go to `feed`, or else to the default feed.
+    fn read<R: Send + 'static>(
+        &self,
+        request: Request<'_>,
+        call: Call<'_, R, impl Encode>,
+        feed: Option<&Feed>,
+    ) -> Result<R> {
+        let watcher = feed.map(|feed| feed.watcher.clone());
+        interruptible::read(&self.client, call, watcher)
+            .map_err(|error| self.diagnose(request, &error))
+    }
+
+    /// Returns whether an identity has been added to the session.
+    pub fn has_identity(&self) -> bool {
+        !self.users.borrow().is_empty()
+    }
+
+    /// Returns how many times the session has connected to a server.
+    pub fn connections(&self) -> u64 {
+        self.client.counters().connects
+    }
+
+    /// Returns the underlying client, for use with the library's recipes.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Returns the session timeout that the server granted.
+    pub fn session_timeout_ms(&self) -> u64 {
+        self.client.session_timeout_ms().max(1) as u64
+    }
+
+    /// Returns the session's connection string.
+    pub fn servers(&self) -> &str {
+        &self.target.servers
+    }
+
+    pub fn id(&self) -> i64 {
+        self.client.identity().id
+    }
+
+    /// Returns the chroot, which is empty if the connection string has none.
+    pub fn chroot(&self) -> &str {
+        self.client.chroot()
+    }
+
+    /// Creates a znode and returns its final path.
+    pub fn create(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+        mode: Mode,
+    ) -> Result<String> {
+        // The server appends a number to a sequential path, so it may end with a slash.
+        if mode.is_sequential() {
+            checked(&format!("{path}0"))?;
+        } else {
+            checked(path)?;
+        }
+        let request =
+            Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
+        self.write(request, calls::create(path, data, acl, mode)).map(|(path, _)| path)
+    }
+
+    /// Creates a znode with the given initial data version and sequence counter.
+    pub fn restore(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+        mode: Mode,
+        (version, counter): (i32, i32),
+    ) -> Result<()> {
+        let result =
+            self.client.run(calls::restore(checked(path)?, data, acl, mode, version, counter));
+        let request =
+            Request { acl, ttl_ms: mode.parts().2, ..Request::with("create", path, data) };
+        result.map_err(|error| self.diagnose(request, &error))
+    }
+
+    /// Deletes a znode. A `version` of -1 matches any version.
+    pub fn delete(&self, path: &str, version: i32) -> Result<()> {
+        self.write(Request::on("delete", path), calls::delete(checked(path)?, version))
+    }
+
+    /// Returns a znode's stat, or `None` if the znode does not exist.
+    pub fn exists(&self, path: &str, watch: bool) -> Result<Option<Stat>> {
+        match interruptible::read(&self.client, calls::exists(checked(path)?, watch), None) {
+            Ok(stat) => Ok(Some(stat)),
+            Err(Error::Server(Code::NO_NODE)) => Ok(None),
+            Err(error) => Err(self.diagnose(Request::on("stat", path), &error)),
+        }
+    }
+
+    /// Returns a znode's stat, or fails if the znode does not exist.
+    pub fn stat(&self, path: &str) -> Result<Stat> {
+        let no_node = || self.diagnose(Request::on("stat", path), &Error::Server(Code::NO_NODE));
+        self.exists(path, false)?.ok_or_else(no_node)
+    }
+
+    /// Returns a znode's data and stat. Null data is returned as `None`.
+    pub fn get(&self, path: &str, watch: bool) -> Result<(Option<Vec<u8>>, Stat)> {
+        self.read(Request::on("get", path), calls::get(checked(path)?, watch), None)
+    }
+
+    /// Sets a znode's data. A `version` of -1 matches any version.
+    pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Result<Stat> {
+        self.write(Request::with("set", path, data), calls::set(checked(path)?, data, version))
+    }
+
+    pub fn get_acl(&self, path: &str) -> Result<(Vec<Acl>, Stat)> {
+        self.read(Request::on("getAcl", path), calls::get_acl(checked(path)?), None)
+    }
+
+    /// Sets a znode's ACL. A `version` of -1 matches any ACL version.
+    pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Result<Stat> {
+        let request = Request { acl, ..Request::on("setAcl", path) };
+        self.write(request, calls::set_acl(checked(path)?, acl, version))
+    }
+
+    /// Returns a znode's sorted child names and its stat.
+    pub fn children(&self, path: &str, watch: bool) -> Result<(Vec<String>, Stat)> {
+        let call = calls::children2(checked(path)?, watch);
+        let (mut names, stat) = self.read(Request::on("ls", path), call, None)?;
+        names.sort();
+        Ok((names, stat))
+    }
+
+    /// Requests a znode's child names and stat without waiting for the reply.
+    pub fn start_children(&self, path: &str) -> Result<Pending<(Vec<String>, Stat)>> {
+        self.start("ls", path, calls::children2(checked(path)?, false))
+    }
+
+    /// Requests a znode's data and stat without waiting for the reply.
+    pub fn start_get(&self, path: &str) -> Result<Pending<(Option<Vec<u8>>, Stat)>> {
+        self.start("get", path, calls::get(checked(path)?, false))
+    }
+
+    /// Requests a znode's ACL and stat without waiting for the reply.
+    pub fn start_get_acl(&self, path: &str) -> Result<Pending<(Vec<Acl>, Stat)>> {
+        self.start("getAcl", path, calls::get_acl(checked(path)?))
+    }
+
+    /// Requests a znode's stat without waiting for the reply.
+    pub fn start_stat(&self, path: &str) -> Result<Pending<Stat>> {
+        self.start("stat", path, calls::exists(checked(path)?, false))
+    }
+
+    /// Sets a znode's ACL regardless of its version, without waiting for the reply.
+    pub fn start_set_acl(&self, path: &str, acl: &[Acl]) -> Result<Pending<Stat>> {
+        self.start("setAcl", path, calls::set_acl(checked(path)?, acl, -1))
+    }
+
+    /// Sends a `restoreZnode` request without waiting for the reply.
+    pub fn start_restore(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+        mode: Mode,
+        (version, counter): (i32, i32),
+    ) -> Result<Pending<()>> {
+        self.start(
+            "create",
+            path,
+            calls::restore(checked(path)?, data, acl, mode, version, counter),
+        )
+    }
+
+    fn start<R: Send + 'static, E: Encode>(
+        &self,
+        operation: &'static str,
+        path: &str,
+        call: Call<'_, R, E>,
+    ) -> Result<Pending<R>> {
+        let (sender, receiver) = channel();
+        let started = self.client.start(call, move |reply| {
+            // Sending fails if the command has ended and dropped the receiver.
+            let _ = sender.send(reply);
+        });
+        started.map_err(|error| Failure::of(operation, path, &error))?;
+        Ok(Pending { operation, path: path.to_owned(), receiver })
+    }
+
+    /// Waits until the server has caught up with the leader.
+    pub fn sync(&self, path: &str) -> Result<()> {
+        let result = interruptible::read(&self.client, calls::sync(checked(path)?), None);
+        result.map_err(|error| Failure::of("sync", path, &error))
+    }
+
+    /// Adds an identity to the session.
+    pub fn auth(&self, scheme: &str, credential: &[u8]) -> Result<()> {
+        let owned_scheme = scheme.to_owned();
+        let secret = credential.to_owned();
+        interruptible::aside(&self.client, move |client| client.auth(&owned_scheme, &secret))
+            .map_err(|error| auth_failure(scheme, &error))?;
+
+        let user = match String::from_utf8_lossy(credential).split_once(':') {
+            Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
+            _ => scheme.to_owned(),
+        };
+        self.users.borrow_mut().push(user);
+        Ok(())
+    }
+
+    /// Sets a persistent watch.
+    pub fn add_watch(&self, path: &str, mode: AddWatchMode) -> Result<()> {
+        self.read(Request::on("watch", path), calls::add_watch(checked(path)?, mode), None)
+    }
+
+    pub fn remove_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
+        let watched = checked(path)?.to_owned();
+        interruptible::aside(&self.client, move |client| client.remove_watches(&watched, kind))
+            .map_err(|error| Failure::of("removewatches", path, &error))
+    }
+
+    /// Returns the sorted paths of this session's ephemeral znodes that start with `prefix`.
+    pub fn ephemerals(&self, prefix: &str) -> Result<Vec<String>> {
+        let result = interruptible::read(&self.client, calls::ephemerals(checked(prefix)?), None);
+        let mut list = result.map_err(|error| Failure::of("getEphemerals", prefix, &error))?;
+        list.sort();
+        Ok(list)
+    }
+
+    /// Returns the number of descendants of a znode.
+    pub fn all_children_number(&self, path: &str) -> Result<i32> {
+        let result =
+            interruptible::read(&self.client, calls::all_children_number(checked(path)?), None);
+        result.map_err(|error| Failure::of("getAllChildrenNumber", path, &error))
+    }
+
+    /// Returns the scheme and user name of each of the session's identities.
+    pub fn who_am_i(&self) -> Result<Vec<(String, String)>> {
+        let result = interruptible::read(&self.client, calls::who_am_i(), None);
+        result.map_err(|error| Failure::of("whoami", "", &error))
+    }
+
+    /// Changes the membership. Returns the new configuration and its stat.
+    pub fn reconfig(&self, request: &ReconfigRequest<'_>) -> Result<(Vec<u8>, Stat)> {
+        let result = interruptible::write(&self.client, calls::reconfig(request));
+        let (data, stat) = result.map_err(|error| Failure::of("reconfig", "", &error))?;
+        Ok((data.unwrap_or_default(), stat))
+    }
+
+    /// Runs the writes in one transaction, and returns the outcome of each.
+    pub fn multi(&self, writes: &[Write<'_>]) -> Result<Vec<Outcome>> {
+        let mut bytes = 0;
+        for write in writes {
+            let (path, data) = match write {
+                Write::Create { path: "/", data, .. } => ("/", *data),
+                Write::Create { path, data, .. } => (path.trim_end_matches('/'), *data),
+                Write::Set(path, data, _) => (*path, *data),
+                Write::Delete(path, _) | Write::Check(path, _) => (*path, None),
+            };
+            bytes += checked(path)?.len() + data.map_or(0, <[u8]>::len);
+        }
+
+        let request = Request { bytes, ..Request::on("multi", "") };
+        multi::check_writes(&self.client, writes)
+            .map_err(|error| self.diagnose(request, &error))?;
+        self.write(request, multi::multi(writes))
+    }
+
+    /// Waits up to `wait` for the next event on the default feed. Fails if the session is lost.
+    pub fn next_event(&self, wait: Duration) -> zkclient::Result<Option<Event>> {
+        self.feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
+    }
+
+    /// Passes the default feed's events to `handler` as they arrive. `None` restores queueing.
+    pub fn tap(&self, handler: Option<Tap>) {
+        *self.feed.tap.lock().expect("event handlers do not panic") = handler;
+    }
+
+    /// Waits up to `wait` for the next event on `feed`. Fails if the session is lost, or has been
+    /// disconnected for longer than its timeout.
+    pub fn next_of(&self, feed: &Feed, wait: Duration) -> Result<Option<Event>> {
+        feed.next(wait, Duration::from_millis(self.session_timeout_ms()))
+            .map_err(|error| Failure::of("watching", "", &error))
+    }
+
+    /// Sets a persistent watch with its own feed.
+    pub fn follow(&self, path: &str, mode: AddWatchMode) -> Result<Feed> {
+        let feed = Feed::default();
+        self.read(Request::on("watch", path), calls::add_watch(checked(path)?, mode), Some(&feed))?;
+        Ok(feed)
+    }
+
+    /// Removes the persistent watch that belongs to `feed`.
+    pub fn unfollow(&self, path: &str, mode: AddWatchMode, feed: &Feed) -> Result<()> {
+        let watched = path.to_owned();
+        let watcher = feed.watcher.clone();
+        interruptible::aside(&self.client, move |client| client.unwatch(&watched, mode, &watcher))
+            .map_err(|error| self.diagnose(Request::on("watch", path), &error))
+    }
+
+    /// Returns whether a znode exists, and sets a watch that reports to `feed`.
+    pub fn exists_watched(&self, path: &str, feed: &Feed) -> Result<bool> {
+        let call = calls::exists(checked(path)?, true);
+        match interruptible::read(&self.client, call, Some(feed.watcher.clone())) {
+            Ok(_) => Ok(true),
+            Err(Error::Server(Code::NO_NODE)) => Ok(false),
+            Err(error) => Err(self.diagnose(Request::on("stat", path), &error)),
+        }
+    }
+
+    /// Returns a znode's data, and sets a data watch that reports to `feed`.
+    pub fn get_watched(&self, path: &str, feed: &Feed) -> Result<Vec<u8>> {
+        let call = calls::get(checked(path)?, true);
+        let (data, _) = self.read(Request::on("get", path), call, Some(feed))?;
+        Ok(data.unwrap_or_default())
+    }
+
+    /// Returns a znode's child count, and sets a child watch that reports to `feed`.
+    pub fn children_watched(&self, path: &str, feed: &Feed) -> Result<usize> {
+        let call = calls::children(checked(path)?, true);
+        Ok(self.read(Request::on("ls", path), call, Some(feed))?.len())
+    }
+
+    /// Closes the session, which deletes its ephemeral znodes. It is not an error if the session
+    /// has already ended.
+    pub fn close(self) -> Result<()> {
+        if let Some(copy_session) = self.copy_session.into_inner() {
+            copy_session.close()?;
+        }
+        match self.client.close() {
+            Ok(()) | Err(Error::SessionExpired | Error::AuthFailed | Error::Closing) => Ok(()),
+            Err(error) => Err(Failure::of("close", "", &error)),
+        }
+    }
+}
+
+fn auth_failure(scheme: &str, error: &Error) -> Failure {
+    match error {
+        Error::AuthFailed | Error::Server(_) => {
+            let what = format!("auth {scheme}: {}", error_messages::of_identity(scheme));
+            Failure { exit: exit::NO_AUTH, what, code: Some(Code::AUTH_FAILED) }
+        }
+        error => Failure::of("auth", scheme, error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_of_servers() {
+        let expanded = addresses("a, b:1,[::1],fe80::2,[::1]:7/root").unwrap();
+        assert_eq!(expanded, ["a:2181", "b:1", "[::1]:2181", "[fe80::2]:2181", "[::1]:7"]);
+        assert_eq!(addresses("a:port").unwrap_err().exit, exit::USAGE);
+        assert_eq!(addresses(" ,").unwrap_err().exit, exit::USAGE);
+    }
+
+    #[test]
+    fn nobody_there_is_said_with_the_remedy() {
+        let target = Target {
+            servers: "127.0.0.1:1".to_owned(),
+            session_timeout_ms: 4000,
+            call_timeout_ms: 1000,
+            auth: Vec::new(),
+            tls: None,
+            sasl: None,
+        };
+        let failure = Conn::open(&target).err().expect("nothing is listening on port 1");
+        assert_eq!(failure.exit, exit::NOT_REACHED);
+        assert!(failure.what.contains("127.0.0.1:1") && failure.what.contains("ZKCTL_SERVERS"));
+    }
+}

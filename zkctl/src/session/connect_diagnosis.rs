@@ -1,0 +1,109 @@
+//! Explains why a session could not be opened, based on each server's response to `srvr`.
+
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use zk_wire::status::{ServerMode, ServerStatus};
+
+use crate::base::error_messages::{AT_LIMIT, of_connect};
+use crate::session::four_letter::{Answer, DISK_IS_FULL, NoAnswer, ask, connect};
+
+/// The maximum time to wait for a server's response.
+const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(3);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Describes why each server is unreachable. Returns `None` if any server accepts a connection.
+pub fn nobody(servers: &[String], limit: Duration) -> Option<String> {
+    let mut causes = Vec::new();
+    for server in servers {
+        let error = connect(server, limit).err()?;
+        // A reset means that the server accepted the connection first.
+        if error.kind() == ErrorKind::ConnectionReset {
+            return None;
+        }
+        causes.push(of_connect(server, &error));
+    }
+    Some(causes.join(", "))
+}
+
+/// Sends `srvr` to all servers in parallel, and returns the responses in the same order.
+fn ask_each(servers: &[String], limit: Duration) -> Vec<Answer> {
+    let limit = limit.min(RESPONSE_TIMEOUT_MAX);
+    std::thread::scope(|scope| {
+        let threads: Vec<_> =
+            servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
+        let on_panic =
+            |_| Answer::Unreached(NoAnswer::Other("the query thread panicked".to_owned()));
+        threads.into_iter().map(|thread| thread.join().unwrap_or_else(on_panic)).collect()
+    })
+}
+
+fn has_no_quorum(answer: &Answer) -> bool {
+    match answer {
+        Answer::NotServing => true,
+        Answer::Text(text) => ServerStatus::parse(text).mode == Some(ServerMode::ReadOnly),
+        Answer::Forbidden | Answer::Unreached(_) => false,
+    }
+}
+
+/// Returns whether some servers are running but none has a quorum for the whole of `limit`. The
+/// limit should be longer than an election takes.
+pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
+    let deadline = Instant::now() + limit;
+    while is_lost_now(servers, limit) {
+        if Instant::now() >= deadline {
+            return true;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    false
+}
+
+fn is_lost_now(servers: &[String], limit: Duration) -> bool {
+    let answers = ask_each(servers, limit);
+    let is_serving =
+        |answer: &Answer| !matches!(answer, Answer::Unreached(_)) && !has_no_quorum(answer);
+    answers.iter().any(has_no_quorum) && !answers.iter().any(is_serving)
+}
+
+fn reason(answer: &Answer) -> String {
+    match answer {
+        answer if has_no_quorum(answer) => "is running but has no quorum".to_owned(),
+        Answer::Text(text) if ServerStatus::parse(text).is_disk_full => {
+            format!("is running, but {DISK_IS_FULL}")
+        }
+        Answer::Unreached(NoAnswer::Reset(_)) => AT_LIMIT.to_owned(),
+        Answer::Unreached(cause) => format!("was not reached ({cause})"),
+        _ => "is running but does not accept sessions; its log has the reason, such as a full disk"
+            .to_owned(),
+    }
+}
+
+/// Explains in one line why each server is not accepting sessions.
+pub fn reasons(servers: &[String], limit: Duration) -> String {
+    let answers = ask_each(servers, limit);
+    let reasons =
+        servers.iter().zip(&answers).map(|(server, answer)| format!("{server} {}", reason(answer)));
+    reasons.collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_state_has_its_words() {
+        let text = |text: &str| Answer::Text(text.to_owned());
+        for (answer, words) in [
+            (Answer::NotServing, "is running but has no quorum"),
+            (text("Zxid: 0x1\nMode: read-only\n"), "is running but has no quorum"),
+            (text("Mode: standalone\nDisk: full\n"), "the disk is full: writes and new sessions"),
+            (text("Mode: standalone\n"), "its log has the reason"),
+            (Answer::Forbidden, "its log has the reason"),
+            (Answer::Unreached(NoAnswer::Other("refused".to_owned())), "was not reached (refused)"),
+        ] {
+            assert!(reason(&answer).contains(words), "{answer:?}: {}", reason(&answer));
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Parses a znode's create mode from JSON input.
+
+use serde_json::{Map, Value};
+use zkclient::calls::Mode;
+
+use crate::base::failure::{Failure, Result};
+use crate::base::input_lines::{integer, text};
+
+/// Converts a mode name and an optional TTL into a create mode.
+pub fn mode_of(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
+    Ok(match (name, ttl_ms) {
+        ("persistent", None) => Mode::Persistent,
+        ("persistent", Some(ms)) | ("ttl", Some(ms)) => Mode::Ttl(ms),
+        ("sequential", Some(ms)) => Mode::TtlSequential(ms),
+        ("sequential", None) => Mode::PersistentSequential,
+        ("ephemeral", None) => Mode::Ephemeral,
+        ("ephemeral-sequential", None) => Mode::EphemeralSequential,
+        ("container", None) => Mode::Container,
+        ("ttl", None) => {
+            return Err(Failure::usage("mode ttl requires a ttl field, in milliseconds"));
+        }
+        ("ephemeral" | "ephemeral-sequential" | "container", Some(_)) => {
+            return Err(Failure::usage(format!("mode {name} cannot have a ttl; leave it out")));
+        }
+        _ => {
+            let message = format!(
+                "unknown mode {name:?}; use persistent, ephemeral, sequential, \
+                 ephemeral-sequential, container or ttl"
+            );
+            return Err(Failure::usage(message));
+        }
+    })
+}
+
+/// Reads the create mode from the `mode` and `ttl` fields of a JSON object.
+pub fn mode_in(object: &Map<String, Value>) -> Result<Mode> {
+    mode_of(text(object, "mode")?.unwrap_or("persistent"), integer(object, "ttl")?)
+}
